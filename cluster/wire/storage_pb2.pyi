@@ -45,7 +45,7 @@ class WriteGroup(_message.Message):
     def __init__(self, first_id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., operation_ids: _Optional[_Iterable[int]] = ..., request_ids: _Optional[_Iterable[str]] = ..., keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., updates: _Optional[_Iterable[_Union[Update, _Mapping]]] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range")
+    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range")
     ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -67,6 +67,7 @@ class Request(_message.Message):
     FINISH_FIELD_NUMBER: _ClassVar[int]
     TRANSACT_GET_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
+    WRITES_FIELD_NUMBER: _ClassVar[int]
     REGIONAL_WRITE_FIELD_NUMBER: _ClassVar[int]
     READ_CHANGES_FIELD_NUMBER: _ClassVar[int]
     READ_REGION_FIELD_NUMBER: _ClassVar[int]
@@ -94,13 +95,14 @@ class Request(_message.Message):
     finish: Finish
     transact_get: TransactGet
     batch: Batch
+    writes: Writes
     regional_write: RegionalWrite
     read_changes: ReadChanges
     read_region: ReadRegion
     drop_tombstones: DropTombstones
     digest: Digest
     read_range: ReadRange
-    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("tree", "values", "return_old")
@@ -283,6 +285,26 @@ class Check(_message.Message):
     key: bytes
     condition: Condition
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ...) -> None: ...
+
+class Writes(_message.Message):
+    __slots__ = ("keys", "operation_ids", "items", "sizes", "actions", "atomic", "transaction", "payload")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_IDS_FIELD_NUMBER: _ClassVar[int]
+    ITEMS_FIELD_NUMBER: _ClassVar[int]
+    SIZES_FIELD_NUMBER: _ClassVar[int]
+    ACTIONS_FIELD_NUMBER: _ClassVar[int]
+    ATOMIC_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTION_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    operation_ids: _containers.RepeatedScalarFieldContainer[int]
+    items: _containers.RepeatedScalarFieldContainer[bytes]
+    sizes: _containers.RepeatedScalarFieldContainer[int]
+    actions: _containers.RepeatedCompositeFieldContainer[Action]
+    atomic: bool
+    transaction: bytes
+    payload: bytes
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., operation_ids: _Optional[_Iterable[int]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., atomic: bool = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ...) -> None: ...
 
 class Transact(_message.Message):
     __slots__ = ("actions", "transaction", "payload")
@@ -683,7 +705,7 @@ class IndexStatistics(_message.Message):
     def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ...) -> None: ...
 
 class TransactReply(_message.Message):
-    __slots__ = ("results", "earlier", "sizes", "old_sizes")
+    __slots__ = ("results", "earlier", "sizes", "old_sizes", "new_sizes")
     class Earlier(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[TransactReply.Earlier]
@@ -698,19 +720,23 @@ class TransactReply(_message.Message):
     EARLIER_FIELD_NUMBER: _ClassVar[int]
     SIZES_FIELD_NUMBER: _ClassVar[int]
     OLD_SIZES_FIELD_NUMBER: _ClassVar[int]
+    NEW_SIZES_FIELD_NUMBER: _ClassVar[int]
     results: _containers.RepeatedCompositeFieldContainer[ActionResult]
     earlier: TransactReply.Earlier
     sizes: _containers.RepeatedScalarFieldContainer[int]
     old_sizes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ...) -> None: ...
+    new_sizes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ..., new_sizes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ActionResult(_message.Message):
-    __slots__ = ("write", "failure")
+    __slots__ = ("write", "failure", "refusal")
     WRITE_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    REFUSAL_FIELD_NUMBER: _ClassVar[int]
     write: WriteReply
     failure: Failure
-    def __init__(self, write: _Optional[_Union[WriteReply, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+    refusal: _common_pb2.Refusal
+    def __init__(self, write: _Optional[_Union[WriteReply, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., refusal: _Optional[_Union[_common_pb2.Refusal, _Mapping]] = ...) -> None: ...
 
 class TransactGetReply(_message.Message):
     __slots__ = ("reads",)
