@@ -232,7 +232,7 @@ class Regions:
         now_ms = int(self._host.clock.wall() * 1000)
         stamp = make_stamp(min(request.settle_ms, now_ms), 0)
         if request.settle_ms and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
-            partition.saw(stamp)
+            partition.items.observe_stamp(stamp)
             led.clock_at = hosted.propose(encode_clock(stamp))
         return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
 

@@ -19,7 +19,7 @@ from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.change_readers import ChangeReaders
 from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
 from trizone.storagenode.state.index_commands import IndexWriteCommand, ReadCommand, TouchCommand
-from trizone.storagenode.state.index_rows import take_rows
+from trizone.storagenode.state.index_rows import add_rows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.regional import save_taken
 from trizone.storagenode.state.regional_commands import (
@@ -80,16 +80,16 @@ class WriteBatchBuilder:
         self._stamp, self._items, self._size = before.stamp, before.items, before.size
         self._indexes = before.indexes
 
-    def take(self, entry: Entry) -> None:
+    def add(self, entry: Entry) -> None:
         """Add one entry."""
         if entry.kind == NORMAL:
             command, position = commands.decode(entry.payload), entry.position
-            if operation_id := self._take(command, position):
+            if operation_id := self._add_command(command, position):
                 self.ids.append(operation_id)
                 self._positions.append(position)
         self._last = entry
 
-    def _take(self, command: commands.Command, position: int) -> int:
+    def _add_command(self, command: commands.Command, position: int) -> int:
         """Add a command; its operation id, 0 if there is none to be added."""
         match command:
             case commands.WriteCommand():
@@ -121,23 +121,23 @@ class WriteBatchBuilder:
                 self._stamp = max(self._stamp, command.stamp)
                 for key, stored, old_size in command.writes:
                     self._write(key, stored, old_size, position)
-                self._tokens.take(command, position)
+                self._tokens.add(command, position)
                 return command.operation_id
             case IndexWriteCommand() | ReadCommand() | TouchCommand():
-                self._take_of_indexes(command, position)
+                self._add_index_command(command, position)
                 return 0
             case stream_shards.ShardsCommand():
                 stream_shards.apply(command, position, self.readers.streams, self._store, self.batch)
                 return 0
             case ExpiryCommand():
                 if self.expiry is not None:
-                    self.expiry = self.expiry.take(command, self.batch, self._before)
+                    self.expiry = self.expiry.apply(command, self.batch, self._before)
                 return 0
             case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand():
-                self._take_of_regions(command, position)
+                self._add_region_command(command, position)
                 return 0
 
-    def _take_of_regions(
+    def _add_region_command(
         self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand, position: int
     ) -> None:
         match command:
@@ -163,10 +163,10 @@ class WriteBatchBuilder:
         if stored and codec.header_of(stored).stamp == tombstone.stamp:
             self.batch.rows[key] = None
 
-    def _take_of_indexes(self, command: IndexWriteCommand | ReadCommand | TouchCommand, position: int) -> None:
+    def _add_index_command(self, command: IndexWriteCommand | ReadCommand | TouchCommand, position: int) -> None:
         match command:
             case IndexWriteCommand():
-                items, size, stamp = take_rows(command, self.batch)
+                items, size, stamp = add_rows(command, self.batch)
                 self._items += items
                 self._size += size
                 self._stamp = max(self._stamp, stamp)
@@ -216,7 +216,7 @@ class WriteBatchBuilder:
         gone = bool(flags & codec.TOMBSTONE)
         stored = None if gone else written
         if self.local is not None:
-            self._indexes = self.local.take(self.batch, self._store, self._indexes, key, before, stored)
+            self._indexes = self.local.apply(self.batch, self._store, self._indexes, key, before, stored)
         self.batch.items[key] = stored
         if self._is_global:
             self.batch.rows[layout.tombstone_key(key)] = written if gone else None

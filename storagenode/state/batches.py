@@ -10,6 +10,7 @@ import msgspec
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import transaction_conflict
 from trizone.storagenode.state.decisions import Answer, Propose
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transaction_commands import (
     NO_PAYLOAD,
     NO_TRANSACTION,
@@ -18,7 +19,7 @@ from trizone.storagenode.state.transaction_commands import (
     encode_transact,
 )
 from trizone.storagenode.state.transaction_marks import Marks
-from trizone.storagenode.state.weighing import WriteContext, WriteDecision, refuse, weigh
+from trizone.storagenode.state.write_results import WriteDecision, refuse, result_of
 from trizone.storagenode.state.writes import Changed, OldItem, Unchanged
 
 _Members: TypeAlias = Iterable[tuple[bytes, bytes, int, tuple[OldItem, int]]]
@@ -40,10 +41,10 @@ class Batches:
     """The decisions on batches in one partition."""
 
     def __init__(
-        self, ground: WriteContext, marks: Marks, remember: Callable[[int, int, storage_pb2.TransactReply], None]
+        self, items: Items, marks: Marks, remember: Callable[[int, int, storage_pb2.TransactReply], None]
     ) -> None:
         """`remember(operation_id, position, reply)` records the entry that executes a request."""
-        self._ground = ground
+        self._items = items
         self._marks = marks
         self._remember = remember
 
@@ -51,10 +52,10 @@ class Batches:
         """Evaluate a batch, like `PartitionMachine.decide`."""
         batch = request.batch
         # Read all rows before putting any write in flight, because a damaged row fails the whole batch.
-        found = [self._ground.current(key) for key in batch.keys]
+        found = [self._items.current(key) for key in batch.keys]
         members = zip(batch.keys, batch.items, batch.sizes, found, strict=True)
-        stamp = self._ground.next_stamp(wall_ms)
-        everything_is_done = not self._marks and not self._ground.is_indexed
+        stamp = self._items.next_stamp(wall_ms)
+        everything_is_done = not self._marks and not self._items.is_indexed
         done = (self._write_all if everything_is_done else self._weigh_all)(members, stamp, position)
         if not done.writes:
             return Answer(done.reply, done.resting_on)
@@ -72,7 +73,7 @@ class Batches:
             old_size = old.size
             old_sizes.append(old_size)
             if item or old.stored is not None:
-                stored = self._ground.put_in_flight(key, Changed(item or None, size, b""), 0, stamp, position)
+                stored = self._items.put_in_flight(key, Changed(item or None, size, b""), 0, stamp, position)
                 writes.append(WrittenItem(key, stored, old_size))
             else:
                 resting_on = max(resting_on, since)
@@ -85,7 +86,7 @@ class Batches:
             results.append(each.result)
             resting_on = max(resting_on, each.resting_on)
             if isinstance(each.outcome, Changed):
-                stored = self._ground.put_in_flight(key, each.outcome, each.growth, stamp, position)
+                stored = self._items.put_in_flight(key, each.outcome, each.growth, stamp, position)
                 writes.append(WrittenItem(key, stored, each.old.size))
         return _Done(storage_pb2.TransactReply(results=results), writes, resting_on)
 
@@ -93,7 +94,7 @@ class Batches:
         mark, since = self._marks.current(key)
         if mark is not None:
             return refuse(key, old, transaction_conflict(), since)
-        return weigh(self._ground, key, old, _outcome(item, size, old), resting_on)
+        return result_of(self._items, key, old, _outcome(item, size, old), resting_on)
 
 
 def _outcome(item: bytes, size: int, old: OldItem) -> Changed | Unchanged:

@@ -80,7 +80,7 @@ class Expiry:
         if new is not None:
             batch.rows[layout.expiry_key(self.generation, new, key)] = b""
 
-    def take(self, command: ExpiryCommand, batch: WriteBatch, stored: Callable[[bytes], bytes]) -> Expiry | None:
+    def apply(self, command: ExpiryCommand, batch: WriteBatch, stored: Callable[[bytes], bytes]) -> Expiry | None:
         """After an EXPIRY entry; `stored` gives an item's stored bytes, empty if there is none."""
         if command.generation != self.generation:
             return self

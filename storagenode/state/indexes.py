@@ -55,7 +55,7 @@ class LocalIndexes(IndexEntries):
 
     # --- apply ---
 
-    def take(
+    def apply(
         self,
         batch: WriteBatch,
         store: Store,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from trizone.dynamo.keys import HASH_SIZE
+from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.storage.store import Store
 
 ITEM_COLLECTION_BYTES_MAX = 10 << 30
@@ -12,10 +13,10 @@ ITEM_COLLECTION_BYTES_MAX = 10 << 30
 class ItemCollections:
     """The overlay of sizes over the store's. Only tables with local indexes have item collections."""
 
-    def __init__(self, store: Store, bytes_max: int) -> None:
+    def __init__(self, store: Store, in_flight: InFlightMaps, bytes_max: int) -> None:
         self._store = store
         self._bytes_max = bytes_max
-        self._in_flight: dict[bytes, tuple[int, int]] = {}
+        self._in_flight: InFlight[bytes, int] = in_flight.new_map()
 
     def size(self, key: bytes) -> int:
         """DynamoDB's bytes of the collection that the row key belongs to, after all writes that are in flight."""
@@ -32,17 +33,8 @@ class ItemCollections:
     def change(self, key: bytes, by: int, position: int) -> int:
         """Record the size change of the write at this position, and return the new size."""
         size = self.size(key) + by
-        self._in_flight[key[:HASH_SIZE]] = (position, size)
+        self._in_flight.put(key[:HASH_SIZE], position, size)
         return size
-
-    def applied_to(self, position: int) -> None:
-        """Everything up to this position is in the store."""
-        if self._in_flight:
-            self._in_flight = {hash_: change for hash_, change in self._in_flight.items() if change[0] > position}
-
-    def abandon(self) -> None:
-        """Discard all changes in flight."""
-        self._in_flight.clear()
 
     def _current(self, hash_: bytes) -> tuple[int, int]:
         """The position of the last change, 0 if it is applied, and the size."""

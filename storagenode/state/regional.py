@@ -13,7 +13,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -22,9 +22,10 @@ from trizone.dynamo.errors import ApiError, internal
 from trizone.dynamo.regions import AHEAD_MS_MAX, Version, number_of, region_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.decisions import Answer, Propose, failure
+from trizone.storagenode.state.in_flight import InFlight
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.regional_commands import RegionalRow, SourcePartition, encode_regional
-from trizone.storagenode.state.writes import Changed, OldItem
-from trizone.storagenode.storage import layout
+from trizone.storagenode.state.writes import Changed
 from trizone.storagenode.storage.store import Store, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"
@@ -34,45 +35,6 @@ LATE_MS_MAX: Final = 60_000
 
 _POSITION = struct.Struct("<Q")
 _TAKEN: Final = b"taken region "
-
-
-class RegionalContext(Protocol):
-    """The partition's operations that incoming changes need."""
-
-    schema: Table | None
-
-    def current(self, key: bytes) -> tuple[OldItem, int]:
-        """The item after all writes in flight, and the position of the last such write (0: none)."""
-        ...
-
-    def growth(self, key: bytes, old: OldItem, changed: Changed) -> int:
-        """By how many bytes a change makes the item collection grow; 0 where there is none."""
-        ...
-
-    def put_in_flight(
-        self,
-        key: bytes,
-        changed: Changed,
-        growth: int,
-        stamp: int,
-        position: int,
-        flags: int = 0,
-        origin: int = 0,
-    ) -> bytes:
-        """Record the item's change by the entry at `position`. Returns the bytes or tombstone to store."""
-        ...
-
-    def is_marked(self, key: bytes) -> bool:
-        """Whether a transaction is under way on the item."""
-        ...
-
-    def saw(self, stamp: int) -> None:
-        """Advance the clock so that later stamps exceed this one."""
-        ...
-
-    def next_stamp(self, wall_ms: int) -> int:
-        """A stamp above all others of the partition."""
-        ...
 
 
 @dataclass(slots=True)
@@ -85,16 +47,13 @@ class _Outcome:
 
 
 class Regional:
-    """The last accepted position of each source, applied and in flight, and the tombstones in flight."""
+    """The last accepted position of each source, applied and in flight."""
 
-    def __init__(self, store: Store, ground: RegionalContext) -> None:
+    def __init__(self, store: Store, items: Items) -> None:
         self._store = store
-        self._ground = ground
+        self._items = items
         self._taken: dict[SourcePartition, int] = {}
-        self._in_flight: dict[
-            SourcePartition, tuple[int, int]
-        ] = {}  # source → its position, and that of the entry in the log
-        self._deleted: dict[bytes, tuple[int, bytes]] = {}  # row key → position of the entry, tombstone
+        self._in_flight: InFlight[SourcePartition, int] = items.in_flight.new_map()
 
     def taken(self, source: SourcePartition) -> int:
         """The applied position of a source."""
@@ -103,20 +62,12 @@ class Regional:
             position = self._taken[source] = load_taken(self._store, source)
         return position
 
-    def written(self, key: bytes, stored: bytes, position: int, *, gone: bool) -> None:
-        """The entry proposed at `position` writes or deletes an item."""
-        if gone:
-            self._deleted[key] = (position, stored)
-        else:
-            self._deleted.pop(key, None)
-
     def held(self, key: bytes, table: Table) -> Version | None:
         """The stamp and region of the item's last write or delete, or None if unknown. Raises CorruptItem."""
-        old, _ = self._ground.current(key)
+        old, _ = self._items.current(key)
         stored = old.stored
         if stored is None:
-            deleted = self._deleted.get(key)
-            stored = self._store.row(layout.tombstone_key(key)) if deleted is None else deleted[1]
+            stored = self._items.tombstone(key)
             if stored is None:
                 return None
             codec.verify(key, stored)
@@ -128,18 +79,20 @@ class Regional:
 
         The reply's `taken` is the position up to which all were accepted. A transaction blocks the rest.
         """
-        table = self._ground.schema
+        table = self._items.schema
         if table is None or not table.region:
             return Answer(failure(internal("The table is not part of a global table here"), 0), 0)
         source = SourcePartition(write.life, write.source)
         seen, after = (0, 0)
         if write.position:
-            seen, after = self._in_flight.get(source, (self.taken(source), 0))
+            after, seen = self._in_flight.get(source) or (0, self.taken(source))
             if write.position <= seen:
                 return Answer(storage_pb2.WriteReply(taken=write.position), after)
         if (error := _refusal(write, table, wall_ms)) is not None:
             return Answer(failure(error, 0), 0)
-        outcome = self._take([row for row in write.rows if not write.position or row.position > seen], table, position)
+        outcome = self._resolve(
+            [row for row in write.rows if not write.position or row.position > seen], table, position
+        )
         taken = write.position
         if outcome.waits_at:
             taken = max(seen, outcome.waits_at - 1)
@@ -147,15 +100,15 @@ class Regional:
         if not outcome.rows and taken <= seen:
             return Answer(reply, after)
         if write.position:
-            self._in_flight[source] = (taken, position)
-        clock = self._ground.next_stamp(wall_ms)
+            self._in_flight.put(source, position, taken)
+        clock = self._items.next_stamp(wall_ms)
         return Propose(encode_regional(source, taken, clock, outcome.rows), reply)
 
-    def _take(self, rows: list[storage_pb2.RegionalRow], table: Table, position: int) -> _Outcome:
+    def _resolve(self, rows: list[storage_pb2.RegionalRow], table: Table, position: int) -> _Outcome:
         """Put the winning rows in flight, in order, stopping at the first blocked row."""
         outcome = _Outcome([])
         for row in rows:
-            if self._ground.is_marked(row.key):
+            if self._items.is_marked(row.key):
                 outcome.waits_at = row.position
                 if row.position:
                     break
@@ -171,26 +124,17 @@ class Regional:
     def _write(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
         number = number_of(table, row.region)
         assert number is not None, "rows of unknown regions are refused"
-        old, _ = self._ground.current(row.key)
+        old, _ = self._items.current(row.key)
         gone = row.deleted
         changed = Changed(None if gone else row.body, 0 if gone else row.size, b"")
-        growth = self._ground.growth(row.key, old, changed)
-        stored = self._ground.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
-        self._ground.saw(row.stamp)
+        growth = self._items.growth(row.key, old, changed)
+        stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
+        self._items.observe_stamp(row.stamp)
         return RegionalRow(row.key, stored, old.size)
 
-    def applied_to(self, taken: Mapping[SourcePartition, int], position: int) -> None:
-        """Entries up to `position` are applied. `taken` has the source positions that they contained."""
-        self._taken.update(taken)
-        if self._in_flight:
-            self._in_flight = {source: each for source, each in self._in_flight.items() if each[1] > position}
-        if self._deleted:
-            self._deleted = {key: each for key, each in self._deleted.items() if each[0] > position}
-
-    def abandon(self) -> None:
-        """Discard the state of this leadership term."""
-        self._in_flight.clear()
-        self._deleted.clear()
+    def applied(self, positions: Mapping[SourcePartition, int]) -> None:
+        """Record source positions that the store now holds."""
+        self._taken.update(positions)
 
 
 def _refusal(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> ApiError | None:

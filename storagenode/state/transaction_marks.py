@@ -12,6 +12,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
@@ -59,10 +60,10 @@ def decode_mark(value: bytes) -> Mark:
 class Marks:
     """A partition's applied marks, overlaid on the leader with those in flight."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
         """Load the applied ones. Raises StoreBroken."""
         self.applied: dict[bytes, Mark] = {}
-        self._in_flight: dict[bytes, tuple[int, Mark | None]] = {}
+        self._in_flight: InFlight[bytes, Mark | None] = in_flight.new_map()
         low, high = layout.PENDING, layout.prefix_end(layout.PENDING)
         with closing(store.rows(low, high)) as found:
             for key, value in found:
@@ -81,21 +82,15 @@ class Marks:
 
     def change(self, key: bytes, mark: Mark | None, position: int) -> None:
         """The entry proposed at `position` sets this mark, or takes away the one that is there."""
-        self._in_flight[key] = (position, mark)
+        self._in_flight.put(key, position, mark)
 
-    def take(self, changes: Changes, position: int) -> None:
-        """These changes, and everything up to `position`, are applied."""
+    def apply(self, changes: Changes) -> None:
+        """Record changes that the store now holds."""
         for key, mark in changes.items():
             if mark is None:
                 self.applied.pop(key, None)
             else:
                 self.applied[key] = mark
-        if self._in_flight:
-            self._in_flight = {key: pending for key, pending in self._in_flight.items() if pending[0] > position}
-
-    def abandon(self) -> None:
-        """Discard all changes in flight."""
-        self._in_flight.clear()
 
 
 class MarkUpdates:

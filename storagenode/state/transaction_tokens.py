@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.transaction_commands import NO_TRANSACTION, TransactCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
@@ -53,9 +54,9 @@ def decode_token(value: bytes) -> TokenRow:
 class Tokens:
     """The tokens of a partition as its leader sees them: applied, or in flight."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
         self._store = store
-        self._in_flight: dict[bytes, tuple[int, TokenRow]] = {}
+        self._in_flight: InFlight[bytes, TokenRow] = in_flight.new_map()
 
     def find(self, transaction: bytes, now: int) -> tuple[TokenRow, int] | None:
         """The transaction with this key, if within 10 minutes of the stamp `now`, and its position (0: applied)."""
@@ -72,16 +73,7 @@ class Tokens:
     def add(self, transaction: bytes, row: TokenRow, position: int) -> None:
         """The entry proposed at `position` does this transaction."""
         if transaction:
-            self._in_flight[transaction] = (position, row)
-
-    def applied_to(self, position: int) -> None:
-        """Everything up to this position is in the store."""
-        if self._in_flight:
-            self._in_flight = {key: pending for key, pending in self._in_flight.items() if pending[0] > position}
-
-    def abandon(self) -> None:
-        """Discard all changes in flight."""
-        self._in_flight.clear()
+            self._in_flight.put(transaction, position, row)
 
 
 class _Age(NamedTuple):
@@ -100,7 +92,7 @@ class TokenUpdates:
         self._old_from: bytes | None = layout.TOKEN_AGE  # where those after them begin; None: there are none
         self._new: deque[_Age] = deque()  # those of this batch
 
-    def take(self, command: TransactCommand, position: int) -> None:
+    def add(self, command: TransactCommand, position: int) -> None:
         """Record the transaction if it has a key, and delete expired tokens."""
         if command.transaction == NO_TRANSACTION:
             return

@@ -12,6 +12,7 @@ from typing import Final
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import transaction_conflict, unavailable
 from trizone.storagenode.state.decisions import Answer, Decision, Propose, failure
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transaction_commands import (
     NO_TRANSACTION,
     MarkedItem,
@@ -23,9 +24,9 @@ from trizone.storagenode.state.transaction_commands import (
     encode_prepare,
     encode_transact,
 )
-from trizone.storagenode.state.transaction_marks import Changes, Mark, Marks
+from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.transaction_tokens import TokenRow, Tokens
-from trizone.storagenode.state.weighing import WriteContext, WriteDecision, refuse, weigh
+from trizone.storagenode.state.write_results import WriteDecision, refuse, result_of
 from trizone.storagenode.state.writes import (
     Changed,
     OldItem,
@@ -53,12 +54,12 @@ class Transactions:
     """A partition's marks and tokens, and the decisions that depend on them."""
 
     def __init__(
-        self, store: Store, ground: WriteContext, remember: Callable[[int, int, storage_pb2.TransactReply], None]
+        self, store: Store, items: Items, remember: Callable[[int, int, storage_pb2.TransactReply], None]
     ) -> None:
         """`remember(operation_id, position, reply)` records the entry that executes a request."""
-        self.marks = Marks(store)
-        self.tokens = Tokens(store)
-        self._ground = ground
+        self.marks = items.marks
+        self.tokens = Tokens(store, items.in_flight)
+        self._items = items
         self._remember = remember
 
     def conflict(self, key: bytes) -> Answer | None:
@@ -74,20 +75,9 @@ class Transactions:
             return self._prepare(request, wall_ms, position)
         return self._transact(request, wall_ms, position)
 
-    def applied_to(self, changes: Changes, position: int) -> None:
-        """Everything up to `position` is applied, and changed marks like this."""
-        if changes or self.marks:
-            self.marks.take(changes, position)
-        self.tokens.applied_to(position)
-
-    def abandon(self) -> None:
-        """Leadership is lost: nothing is in flight any more."""
-        self.marks.abandon()
-        self.tokens.abandon()
-
     def _transact(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
         transact = request.transact
-        stamp = self._ground.next_stamp(wall_ms)
+        stamp = self._items.next_stamp(wall_ms)
         if (earlier := self._earlier(transact.transaction, transact.payload, stamp)) is not None:
             return earlier
         decided = [self._decide(action) for action in transact.actions]
@@ -97,7 +87,7 @@ class Transactions:
         writes = []
         for each in decided:
             if isinstance(each.outcome, Changed):
-                stored = self._ground.put_in_flight(each.key, each.outcome, each.growth, stamp, position)
+                stored = self._items.put_in_flight(each.key, each.outcome, each.growth, stamp, position)
                 writes.append(WrittenItem(each.key, stored, each.old.size))
         sizes = tuple(reply.sizes)
         self.tokens.add(transact.transaction, TokenRow(transact.payload, stamp, sizes), position)
@@ -115,7 +105,7 @@ class Transactions:
 
     def _prepare(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
         prepare = request.prepare
-        stamp = self._ground.next_stamp(wall_ms)
+        stamp = self._items.next_stamp(wall_ms)
         if abs(wall_ms - prepare.started_ms) > PREPARE_MS_MAX:
             late = failure(unavailable("The transaction took too long, or the clocks of the cluster differ"), 0)
             results = [storage_pb2.ActionResult(failure=late)] * len(prepare.actions)
@@ -150,7 +140,7 @@ class Transactions:
         reply = storage_pb2.TransactReply()
         if not held:
             return Answer(reply, resting_on)
-        stamp = self._ground.next_stamp(wall_ms)
+        stamp = self._items.next_stamp(wall_ms)
         for key, mark in held:
             self.marks.change(key, None, position)
             if finish.commit and mark.on_commit is not OnCommit.NOTHING:
@@ -158,9 +148,9 @@ class Transactions:
         return Propose(encode_finish(finish.commit, stamp, finish.attempt, [key for key, _ in held]), reply)
 
     def _commit(self, key: bytes, mark: Mark, stamp: int, position: int) -> None:
-        old, _ = self._ground.current(key)
+        old, _ = self._items.current(key)
         changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
-        self._ground.put_in_flight(key, changed, self._ground.growth(key, old, changed), stamp, position)
+        self._items.put_in_flight(key, changed, self._items.growth(key, old, changed), stamp, position)
 
     def _earlier(self, transaction: bytes, payload: bytes, now: int) -> Answer | None:
         """The reply to a repeat of a completed single-partition transaction."""
@@ -183,18 +173,18 @@ class Transactions:
     def _decide(self, action: storage_pb2.Action) -> WriteDecision:
         kind = action.WhichOneof("action")
         key: bytes = getattr(action, kind).key
-        old, resting_on = self._ground.current(key)
+        old, resting_on = self._items.current(key)
         mark, since = self.marks.current(key)
         if mark is not None:
             return refuse(key, old, transaction_conflict(), since)
-        return weigh(self._ground, key, old, self._outcome(action, kind, old), resting_on)
+        return result_of(self._items, key, old, self._outcome(action, kind, old), resting_on)
 
     def _outcome(self, action: storage_pb2.Action, kind: str, old: OldItem) -> Outcome:
         match kind:
             case "put":
                 return decide_put(action.put, old)
             case "update":
-                return decide_update(action.update, old, self._ground.schema)
+                return decide_update(action.update, old, self._items.schema)
             case "delete":
                 return decide_delete(action.delete, old)
             case _:

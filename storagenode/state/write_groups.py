@@ -14,9 +14,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import size_of
 from trizone.storagenode.state.commands import Command, GroupCommand, WriteCommand, encode_group
 from trizone.storagenode.state.decisions import Result
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transaction_commands import PrepareCommand, TransactCommand
 from trizone.storagenode.state.transaction_marks import Marks
-from trizone.storagenode.state.weighing import WriteContext
 from trizone.storagenode.state.writes import Changed, OldItem, decide_update
 
 
@@ -32,13 +32,13 @@ class WriteGroups:
 
     def __init__(
         self,
-        ground: WriteContext,
+        items: Items,
         marks: Marks,
         knows_any: Callable[[Sequence[int]], bool],
         remember: Callable[[int, int, WriteCommand], None],
     ) -> None:
         """`knows_any(operation_ids)` detects retries. `remember(operation_id, position, write)` records a write."""
-        self._ground = ground
+        self._items = items
         self._marks = marks
         self._knows_any = knows_any
         self._remember = remember
@@ -49,14 +49,14 @@ class WriteGroups:
         Returns None if a write may fail, is a retry or needs index accounting; the caller then evaluates each
         separately. Raises CorruptItem if a row fails its checksum. Nothing changes in either case.
         """
-        ground = self._ground
+        items = self._items
         operation_ids, keys = list(group.operation_ids), list(group.keys)
         updates = group.updates
         if updates:
             keys += [update.key for update in updates]
-        if self._marks or ground.is_indexed or len(set(keys)) < len(keys) or self._knows_any(operation_ids):
+        if self._marks or items.is_indexed or len(set(keys)) < len(keys) or self._knows_any(operation_ids):
             return None
-        found = [ground.current(key)[0] for key in keys]
+        found = [items.current(key)[0] for key in keys]
         changes = [Changed(item, size, b"") for item, size in zip(group.items, group.sizes, strict=True)]
         if updates:
             updated = _updated(updates, found[len(changes) :])
@@ -64,10 +64,10 @@ class WriteGroups:
                 return None
             changes += updated
         reply = storage_pb2.GroupReply(new_sizes=[change.size for change in changes[len(group.items) :]])
-        stamp = ground.next_stamp(wall_ms)
+        stamp = items.next_stamp(wall_ms)
         writes = []
         for operation_id, key, change, old in zip(operation_ids, keys, changes, found, strict=True):
-            stored = ground.put_in_flight(key, change, 0, stamp, position)
+            stored = items.put_in_flight(key, change, 0, stamp, position)
             write = WriteCommand(operation_id, key, stored, old.size, b"")
             self._remember(operation_id, position, write)
             writes.append(write)

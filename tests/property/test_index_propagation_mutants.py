@@ -14,6 +14,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.followers import index_feed, propagation
 from trizone.storagenode.followers.index_feed import FedBatch, FedRow, IndexFeed
 from trizone.storagenode.state import index_rows
+from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.index_rows import IndexRows
 
@@ -62,7 +63,7 @@ def rows_out_of_order(patch: pytest.MonkeyPatch) -> None:
 def rows_taken_twice(patch: pytest.MonkeyPatch) -> None:
     """A partition of the index takes whatever comes, old or new."""
 
-    class Everything(dict[int, Any]):
+    class Everything(InFlight[int, Any]):
         def get(self, *_: Any) -> Any:
             return (0, 0)
 
@@ -79,17 +80,16 @@ def requests_in_flight_forgotten(patch: pytest.MonkeyPatch) -> None:
     """Only what is applied counts as taken: a request that comes twice is counted twice."""
     decide = IndexRows.decide
 
-    def forgetful(self: IndexRows, write: storage_pb2.IndexWrite, current: Any, _: Any, position: int) -> Any:
-        self._in_flight.clear()
-        return decide(self, write, current, {}, position)
+    def forgetful(self: IndexRows, write: storage_pb2.IndexWrite, position: int) -> Any:
+        self._items.in_flight.abandon()
+        return decide(self, write, position)
 
     patch.setattr(IndexRows, "decide", forgetful)
 
 
 def taken_positions_not_kept(patch: pytest.MonkeyPatch) -> None:
     """What was taken from a source is known only while it is in flight."""
-    applied_to = IndexRows.applied_to
-    patch.setattr(IndexRows, "applied_to", lambda self, _, position: applied_to(self, {}, position))
+    patch.setattr(IndexRows, "applied", lambda *_: None)
     patch.setattr(index_rows, "load_taken", lambda *_: 0)
 
 

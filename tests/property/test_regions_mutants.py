@@ -11,7 +11,7 @@ from tests.property.test_regions import STEPS, world
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import Version, readers_of
 from trizone.storagenode.state import regional, regional_reads
-from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.items import Items
 
 SEEDS_MAX = 60
 
@@ -21,7 +21,7 @@ def put_over_later_delete(patch: pytest.MonkeyPatch) -> None:
     held = regional.Regional.held
 
     def without_tombstones(self: regional.Regional, key: bytes, table: object) -> Version | None:
-        old, _ = self._ground.current(key)
+        old, _ = self._items.current(key)
         return None if old.stored is None else held(self, key, table)  # type: ignore[arg-type]
 
     patch.setattr(regional.Regional, "held", without_tombstones)
@@ -44,10 +44,10 @@ def tombstones_go_one_way(patch: pytest.MonkeyPatch) -> None:
 def stamps_below_what_was_taken(patch: pytest.MonkeyPatch) -> None:
     """A leader stamps by its clock and its own last stamp alone."""
 
-    def by_the_clock(self: PartitionMachine, wall_ms: int) -> int:
-        return make_stamp(wall_ms, self.applied.position % 1_000)
+    def by_the_clock(self: Items, wall_ms: int) -> int:
+        return make_stamp(wall_ms, self._store.applied().position % 1_000)
 
-    patch.setattr(PartitionMachine, "next_stamp", by_the_clock)
+    patch.setattr(Items, "next_stamp", by_the_clock)
 
 
 def everything_is_sent_on(patch: pytest.MonkeyPatch) -> None:

@@ -291,7 +291,7 @@ def read_unapplied_state() -> Iterator[None]:
     """Reads see writes that are still under way."""
 
     def get(self: PartitionMachine, request: storage_pb2.Get) -> storage_pb2.ItemReply:
-        old, _ = self.current(request.key)
+        old, _ = self.items.current(request.key)
         if old.stored is None:
             return storage_pb2.ItemReply()
         return storage_pb2.ItemReply(item=old.body, size=codec.size_of(old.stored))
@@ -381,7 +381,7 @@ def forget_operation_ids_at_failover() -> Iterator[None]:
 
     def make(original: Any) -> Any:
         def after_apply(self: PartitionMachine, taken: Any) -> None:
-            if not self._in_flight:
+            if not self.deduplication.in_flight:
                 taken.batch.operation_ids = None
             original(self, taken)
 

@@ -18,7 +18,7 @@ from trizone.replicator.horizon import Horizon
 from trizone.replicator.link import Link, LinkError
 from trizone.replicator.peers import PeerError
 from trizone.storagenode.state import regional_reads
-from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.regional import Regional
 
 REGION_MUTANTS: Final[dict[str, Mutant]] = {}
@@ -72,7 +72,7 @@ def tombstones_go_by_the_clock() -> Iterator[None]:
 @mutant(**_SHORT)
 def stamps_below_what_came_from_elsewhere() -> Iterator[None]:
     """A leader stamps above its own writes alone, not above those, and deletes, that it took from other regions."""
-    with patched(PartitionMachine, "saw", lambda _: lambda _self, _stamp: None):
+    with patched(Items, "observe_stamp", lambda _: lambda _self, _stamp: None):
         yield
 
 
@@ -130,7 +130,7 @@ def tombstones_count_for_nothing() -> Iterator[None]:
 
     def make(held: Any) -> Any:
         def of_items(self: Regional, key: bytes, table: Any) -> Version | None:
-            old, _ = self._ground.current(key)
+            old, _ = self._items.current(key)
             return None if old.stored is None else held(self, key, table)
 
         return of_items

@@ -21,6 +21,7 @@ from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.manifest import Manifest
 from trizone.storagenode.state import commands
+from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.storage import layout
@@ -145,7 +146,7 @@ def _is_schema(entry: Entry) -> bool:
 def put_after_delete_by_a_stopped_propagator() -> Iterator[None]:
     """A partition of an index takes whatever comes, though it has taken something later of the same source."""
 
-    class Everything(dict[int, Any]):
+    class Everything(InFlight[int, Any]):
         def get(self, *_: Any) -> Any:
             return (0, 0)
 

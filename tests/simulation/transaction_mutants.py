@@ -17,11 +17,11 @@ from trizone.router.operations import transact_write_items
 from trizone.router.transactions import reads as transaction_reads
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import Part, Read, judge_reads
+from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.transaction_commands import OnCommit
 from trizone.storagenode.state.transaction_marks import Mark, Marks
 from trizone.storagenode.state.transaction_tokens import Tokens
 from trizone.storagenode.state.transactions import Transactions
-from trizone.storagenode.storage.store import Store
 
 MUTANTS: dict[str, Callable[[], AbstractContextManager[None]]] = {}
 
@@ -106,15 +106,19 @@ def marks_that_single_writes_ignore() -> Iterator[None]:
 @_mutant
 def marks_lost_at_failover() -> Iterator[None]:
     """A replica that is opened again, or loses leadership, forgets the marks."""
-    load = Marks.__init__
+    load, abandon = Marks.__init__, PartitionMachine.abandon
 
-    def load_none(self: Marks, store: Store) -> None:
-        load(self, store)
+    def load_none(self: Marks, *arguments: Any) -> None:
+        load(self, *arguments)
         self.applied.clear()
+
+    def abandon_all(self: PartitionMachine) -> None:
+        abandon(self)
+        self.items.marks.applied.clear()
 
     with (
         patch.object(Marks, "__init__", load_none),
-        patch.object(Marks, "abandon", lambda self: self.applied.clear()),
+        patch.object(PartitionMachine, "abandon", abandon_all),
     ):
         yield
 

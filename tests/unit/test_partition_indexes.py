@@ -156,7 +156,7 @@ def test_an_entry_that_stays_the_same_is_not_written_again() -> None:
     body = dump(item("p", 1, a=text("x"), b=number(1), c=text("c"), d=text("other")))
     stored = codec.encode(key("p", 1), body, codec.ItemHeader(0, 0, 100, 7, 7))
     before = store.get(key("p", 1)) or b""
-    LocalIndexes(INDEXED).take(batch, store, store.applied().indexes, key("p", 1), before, stored)
+    LocalIndexes(INDEXED).apply(batch, store, store.applied().indexes, key("p", 1), before, stored)
     assert {entry[:2] for entry in batch.index_entries} == {layout.index_key(ALL, b"")}
 
 

@@ -156,7 +156,7 @@ def test_none_is_done_together_where_one_needs_an_answer_of_its_own(leader: Lead
     before = leader.position
     assert leader.decide_group(together(*requests)) is None
     assert leader.position == before
-    assert leader.partition.current(key("c", 1))[0].stored is None
+    assert leader.partition.items.current(key("c", 1))[0].stored is None
 
 
 def test_none_is_done_together_where_indexes_have_a_say() -> None:
@@ -170,7 +170,7 @@ def test_a_damaged_row_leaves_nothing_in_flight(leader: Leader) -> None:
     leader.store.write(WriteBatch(leader.store.applied(), {key("a", 1): damaged[:-1] + b"?"}))
     with pytest.raises(CorruptItem):
         leader.decide_group(together(put(item("b", 1), operation_id=11), put(item("a", 1), operation_id=12)))
-    assert leader.partition.current(key("b", 1))[0].stored is None
+    assert leader.partition.items.current(key("b", 1))[0].stored is None
     assert isinstance(leader.decide(put(item("b", 1), operation_id=11)), Propose)
 
 

@@ -149,7 +149,7 @@ def unequal_replicas(cluster: SimulatedCluster) -> Iterator[str]:
 
 def ids_of(hosted: HostedReplica) -> dict[int, int]:
     """Operation id → position, of those that may not be forgotten yet. Rows are cut as it happened to be applied."""
-    first = hosted.partition._operations.first_position
+    first = hosted.partition.deduplication.applied.first_position
     return {
         operation_id: position
         for row in hosted.store.operation_ids()
