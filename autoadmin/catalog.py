@@ -24,7 +24,6 @@ from trizone.dynamo.errors import ApiError, internal, limit_exceeded, resource_i
 from trizone.dynamo.regions import readers_of
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.table_tombstones import tombstone_of
-from trizone.dynamo.user import USERS_MAX, User, check_user, user_exists, user_not_found
 
 TABLES_MAX = 2_500
 ADOPTED_ID_GAP = 1_000_000
@@ -99,7 +98,7 @@ def with_levels(catalog: Catalog, required: int, enabled: int) -> CatalogChange 
     if required <= catalog.topology.required_level and enabled <= catalog.topology.feature_level:
         return None
     return CatalogChange(
-        replace(_step(catalog).update, required_level=required, feature_level=enabled), catalog.counters
+        replace(next_change(catalog).update, required_level=required, feature_level=enabled), catalog.counters
     )
 
 
@@ -115,7 +114,7 @@ def with_node(catalog: Catalog, node: NodePlace) -> CatalogChange | None:
     if known is not None and replace(known, version=0) == replace(node, version=0):
         return None
     version = catalog.topology.version + 1
-    return _step(catalog, nodes=(replace(node, version=version),))
+    return next_change(catalog, nodes=(replace(node, version=version),))
 
 
 def check_new_table(topology: Topology, table: Table) -> None:
@@ -201,7 +200,7 @@ class NewTables:
         removed: Sequence[int] = (),
     ) -> CatalogChange:
         """The change that creates the collected tables, updates `tables` and `partitions`, and removes tables by id."""
-        step = _step(
+        step = next_change(
             self._catalog,
             tables=(*tables, *self._tables),
             partitions=(*partitions, *self._partitions),
@@ -235,7 +234,7 @@ def with_active_tables(catalog: Catalog, tables: Collection[int]) -> CatalogChan
         for table in sorted(tables)
         if (record := catalog.topology.tables.get(table)) and record.table.status in ("CREATING", "UPDATING")
     )
-    return _step(catalog, tables=records) if records else None
+    return next_change(catalog, tables=records) if records else None
 
 
 def _activated(table: Table) -> Table:
@@ -264,7 +263,7 @@ def with_active_indexes(catalog: Catalog, indexes: Collection[int]) -> CatalogCh
                 for index in table.global_indexes
             )
             records.append(CatalogTable(msgspec.structs.replace(table, global_indexes=changed), version))
-    return _step(catalog, tables=tuple(records)) if records else None
+    return next_change(catalog, tables=tuple(records)) if records else None
 
 
 def added_indexes(topology: Topology, name: str, wanted: Table) -> tuple[Index, ...]:
@@ -395,7 +394,7 @@ def without_table(catalog: Catalog, name: str, table_version: int = 0) -> Catalo
         )
     gone = (table.id, *sorted(_tables_of(table)))
     dropped = _dropped(catalog.topology, gone, catalog.topology.version + 1)
-    update = _step(catalog, removed_tables=gone, partitions=dropped).update
+    update = next_change(catalog, removed_tables=gone, partitions=dropped).update
     if len(table.replicas) > 1 and catalog.topology.enabled(Feature.TABLE_TOMBSTONES):
         update = replace(update, tombstones=(CatalogTable(tombstone_of(table), update.version),))
     return CatalogChange(update, catalog.counters)
@@ -404,39 +403,9 @@ def without_table(catalog: Catalog, name: str, table_version: int = 0) -> Catalo
 def without_tombstones(catalog: Catalog, tables: Collection[int]) -> CatalogChange | None:
     """The tombstones of these tables dropped; None if there are none."""
     held = tuple(table for table in tables if table in catalog.topology.tombstones)
-    return CatalogChange(replace(_step(catalog).update, removed_tombstones=held), catalog.counters) if held else None
-
-
-def with_user(catalog: Catalog, user: User, version: int) -> CatalogChange:
-    """Store a user by compare-and-set on the record version; 0 means that the user must not exist yet.
-
-    Raises ApiError: Conflict if the record changed concurrently and the caller must reread it.
-    """
-    check_user(user)
-    users = catalog.topology.users
-    known = users.get(user.id)
-    if known is None:
-        if version:
-            raise user_not_found(user.name)
-        if len(users) >= USERS_MAX:
-            raise limit_exceeded(f"There is a limit of {USERS_MAX} users per cluster")
-    elif not version:
-        raise user_exists(user.name)
-    elif version != known.version:
-        raise Conflict(f"The user {user.name} was changed meanwhile")
-    for other in users.values():
-        taken = [key.id for key in other.user.keys if other.user.name != user.name and user.key(key.id) is not None]
-        if taken:
-            raise resource_in_use(f"The access key {taken[0]} is that of another user")
-    return _step(catalog, users=(CatalogUser(user, catalog.topology.version + 1),))
-
-
-def without_user(catalog: Catalog, name: str) -> CatalogChange:
-    """Delete a user with its keys and policies. Raises ApiError."""
-    found = next((record.user for record in catalog.topology.users.values() if record.user.name == name), None)
-    if found is None:
-        raise user_not_found(name)
-    return _step(catalog, removed_users=(found.id,))
+    return (
+        CatalogChange(replace(next_change(catalog).update, removed_tombstones=held), catalog.counters) if held else None
+    )
 
 
 def without_replicas(catalog: Catalog, replicas: Collection[int]) -> CatalogChange | None:
@@ -458,7 +427,7 @@ def without_replicas(catalog: Catalog, replicas: Collection[int]) -> CatalogChan
             shorter.append(replace(partition, replicas=left, dropping=orders, version=version))
     if not shorter and not done:
         return None
-    return _step(catalog, partitions=tuple(shorter), removed_partitions=tuple(done))
+    return next_change(catalog, partitions=tuple(shorter), removed_partitions=tuple(done))
 
 
 def _existing(topology: Topology, name: str) -> Table:
@@ -468,7 +437,7 @@ def _existing(topology: Topology, name: str) -> Table:
     return table
 
 
-def _step(
+def next_change(
     catalog: Catalog,
     *,
     tables: tuple[CatalogTable, ...] = (),

@@ -244,9 +244,9 @@ class Control:
             if not self._serving:
                 continue
             if not self.topology.version:  # a new cluster; watchers treat version 0 as no catalog
-                await self._make(self._first_change)
+                await self.attempt(self._first_change)
             for action in self._plan():
-                await self._make(lambda catalog, action=action: perform(action, catalog))  # type: ignore[misc]
+                await self.attempt(lambda catalog, action=action: perform(action, catalog))  # type: ignore[misc]
 
     def _first_change(self, catalog: Catalog) -> CatalogChange | None:
         """A new cluster starts at the newest level that its founding members support."""
@@ -256,7 +256,8 @@ class Control:
         levels = [member.level_limit, *(peer.supported_level for peer in member.peers if peer.replica)]
         return first_change(self._cluster_id, min(levels))
 
-    async def _make(self, make: Make) -> None:
+    async def attempt(self, make: Make) -> None:
+        """As `change`, for work that is planned again later: a failure is only logged."""
         try:
             await self.change(make)
         except (NotLeader, LeadershipLost) as error:

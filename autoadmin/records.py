@@ -9,6 +9,7 @@
 | `required` | the level that every process must support, likewise |
 | `t`, `p`, `n`, `u`, id (8 bytes) | a table, partition, node or user: a record of proto/common.proto |
 | `d`, id (8 bytes) | the tombstone of a deleted global table: a table's record |
+| `x`, KIND/ID | a record of any other kind, such as a job |
 
 Before each value stands a CRC-32 of key and value. All but the first two are the catalog as of the log's position
 `MemberRecord.applied`; what the log holds after it is applied again at each start.
@@ -34,6 +35,7 @@ FORMAT = 2
 """Format 1 was a catalog without members and log; it is read as well."""
 MEMBER, CATALOG, FEATURES, REQUIRED = b"member", b"catalog", b"features", b"required"
 LOG, TABLE, PARTITION, NODE, USER, TOMBSTONE = b"l", b"t", b"p", b"n", b"u", b"d"
+RECORD = b"x"
 _KINDS = (TABLE, PARTITION, NODE, USER, TOMBSTONE)
 _CHECKSUM_BYTES = 4
 _ID_BYTES = 8
@@ -121,7 +123,7 @@ def cleared(write: StateWrite) -> Iterator[tuple[bytes, bytes]]:
         if write.entries:
             yield log_key(write.entries[0].position), _after(LOG)
     if any(change.update.from_version == 0 for change in write.changes):
-        for kind in _KINDS:
+        for kind in (*_KINDS, RECORD):
             yield kind, _after(kind)
 
 
@@ -146,6 +148,7 @@ def _catalog_writes(change: CatalogChange) -> Iterator[tuple[bytes, bytes | None
     )
     for kind, ids in zip(_KINDS, removed, strict=True):
         yield from ((_key(kind, id), None) for id in ids)  # noqa: A001
+    yield from ((RECORD + name.encode(), None) for name in update.removed_records)
     for key, body in _bodies(update):
         yield key, with_checksum(key, body)
     for key, level in ((FEATURES, update.feature_level), (REQUIRED, update.required_level)):
@@ -170,6 +173,8 @@ def _bodies(update: CatalogUpdate) -> Iterator[tuple[bytes, bytes]]:
         yield _key(NODE, node.id), convert.node_to_wire(node).SerializeToString()
     for user in update.users:
         yield _key(USER, user.user.id), convert.user_to_wire(user.user, user.version).SerializeToString()
+    for other in update.records:
+        yield RECORD + other.key.encode(), convert.record_to_wire(other).SerializeToString()
 
 
 def with_checksum(key: bytes, body: bytes) -> bytes:
@@ -226,6 +231,7 @@ def _catalog(records: Mapping[bytes, bytes]) -> Catalog | None:
     tables, partitions, nodes, users, tombstones = (
         [body for key, body in records.items() if _is(key, kind)] for kind in _KINDS
     )
+    others = [body for key, body in records.items() if key.startswith(RECORD)]
     update = CatalogUpdate(
         head.cluster_id,
         head.epoch,
@@ -238,6 +244,7 @@ def _catalog(records: Mapping[bytes, bytes]) -> Catalog | None:
         nodes=tuple(convert.node_from_wire(common_pb2.NodeRecord.FromString(body)) for body in nodes),
         users=tuple(convert.user_from_wire(common_pb2.UserRecord.FromString(body)) for body in users),
         tombstones=tuple(convert.table_from_wire(common_pb2.TableRecord.FromString(body)) for body in tombstones),
+        records=tuple(convert.record_from_wire(common_pb2.KindRecord.FromString(body)) for body in others),
         feature_level=int(records.get(FEATURES, 0)),
         required_level=int(records.get(REQUIRED, 0)),
     )

@@ -14,14 +14,17 @@ from functools import partial
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog import with_node
-from trizone.autoadmin.executor import Control
+from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.follower import Follower
 from trizone.autoadmin.gathering import Gathering
+from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels, caller_name
 from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.nodes import Nodes
 from trizone.autoadmin.peers import METHOD as MEMBER_METHOD
+from trizone.autoadmin.periodic import run_periodically
 from trizone.autoadmin.planner import Rules
+from trizone.autoadmin.record_calls import RecordCalls
 from trizone.autoadmin.state import StateStore
 from trizone.autoadmin.summary import Summary, summary
 from trizone.autoadmin.tables import Tables
@@ -64,7 +67,9 @@ class AutoAdmin:
         self._control.on_role(self._role_changed)
         self._adoption = Adoption(self._control, transport, clock)
         self._levels = Levels(self._control, self._member, self._adoption)
-        self._tables = Tables(self._control, self._adoption, settings)
+        self._tables = Tables(self._control, self._adoption, settings, clock)
+        self._records = RecordCalls(self._control, self._adoption)
+        self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
         self._users = Users(self._control, self._adoption, settings.cluster_id)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._sessions: dict[int, Stream] = {}  # by node; the newest counts
@@ -138,6 +143,7 @@ class AutoAdmin:
         self._member.start()
         self._gathering.start()
         self._member.start_work(self._levels.run())
+        self._member.start_work(run_periodically(self._control, self._adoption, self._periodic))
         if not self._settings.others:
             await self._until(lambda: self.serving)
 
@@ -190,6 +196,7 @@ class AutoAdmin:
                 "Admin/DropTombstones": partial(self._changed, self._tables.drop_tombstones),
                 "Admin/PutUser": partial(self._changed, self._users.put),
                 "Admin/DeleteUser": partial(self._changed, self._users.delete),
+                "Admin/ChangeRecord": partial(self._changed, self._records.change),
                 "Admin/Nodes": partial(self._changed, self._nodes.answer),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,

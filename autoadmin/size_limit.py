@@ -5,6 +5,7 @@ A message holds 32 MiB. Only thousands of tables with large policies and many ta
 
 from __future__ import annotations
 
+from trizone.cluster.records import CatalogRecord, each_record, find_record
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, CatalogUser, Topology
 from trizone.dynamo.errors import limit_exceeded
 from trizone.dynamo.table import encode_table
@@ -28,6 +29,7 @@ class SizeLimit:
         """Raise `LimitExceededException` if `update` grows the catalog beyond the limit."""
         growth = sum(_size(new) - _size(topology.tables.get(new.table.id)) for new in update.tables)
         growth += sum(_size(new) - _size(topology.users.get(new.user.id)) for new in update.users)
+        growth += sum(_size(new) - _size(find_record(topology.records, new.key)) for new in update.records)
         growth += PARTITION_BYTES * sum(new.id not in topology.partitions for new in update.partitions)
         limit = CATALOG_BYTES_MAX + (RESERVE_BYTES if growth <= SMALL_GROWTH_BYTES else 0)
         if growth > 0 and self._total(topology) + growth > limit:
@@ -44,12 +46,15 @@ class SizeLimit:
         ]
         keyed = (((topology.epoch, type(record), id_, record.version), record) for id_, record in records)
         self._sizes = {key: self._sizes.get(key) or _size(record) for key, record in keyed}
-        return sum(self._sizes.values()) + PARTITION_BYTES * len(topology.partitions)
+        others = sum(map(_size, each_record(topology.records)))
+        return sum(self._sizes.values()) + others + PARTITION_BYTES * len(topology.partitions)
 
 
-def _size(record: CatalogTable | CatalogUser | None) -> int:
+def _size(record: CatalogTable | CatalogUser | CatalogRecord | None) -> int:
     if record is None:
         return 0
+    if isinstance(record, CatalogRecord):
+        return _FRAMING_BYTES + len(record.key) + len(record.body)
     if isinstance(record, CatalogTable):
         return _FRAMING_BYTES + len(record.table.name) + len(encode_table(record.table))
     return _FRAMING_BYTES + len(record.user.name) + len(encode_user(record.user))

@@ -21,9 +21,11 @@ from trizone.autoadmin.catalog import (
     without_tombstones,
 )
 from trizone.autoadmin.executor import Control
+from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.autoadmin.planner import partition_count, place_tables
 from trizone.autoadmin.plans.room import nodes_with_room
+from trizone.cluster.clock import Clock
 from trizone.cluster.convert import table_to_wire
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.topology import CatalogTable, Topology
@@ -41,7 +43,8 @@ class Tables:
 
     They raise NotLeader and LeadershipLost, as `Control.change` does."""
 
-    def __init__(self, control: Control, adoption: Adoption, settings: AutoAdminSettings) -> None:
+    def __init__(self, control: Control, adoption: Adoption, settings: AutoAdminSettings, clock: Clock) -> None:
+        self._clock = clock
         self._control = control
         self._adoption = adoption
         self._settings = settings
@@ -138,9 +141,10 @@ class Tables:
         def make(catalog: Catalog) -> CatalogChange:
             added = added_indexes(catalog.topology, request.name, wanted)
             placements = self._place(catalog, wanted, added) if added else []
-            return with_changed_table(
+            change = with_changed_table(
                 catalog, request.name, wanted, request.schema_version, request.table_version, placements
             )
+            return with_index_jobs(catalog, change, self._clock.wall())
 
         topology = await self._control.grow(make)
         changed = topology.table_named(request.name)

@@ -6,9 +6,10 @@ import logging
 from collections.abc import Callable
 
 from trizone.autoadmin.adoption import Adoption
-from trizone.autoadmin.catalog import Catalog, CatalogChange, with_user, without_user
+from trizone.autoadmin.catalog import Catalog, CatalogChange
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.member import LeadershipLost, NotLeader
+from trizone.autoadmin.user_changes import with_user, without_user
 from trizone.cluster.convert import user_to_wire
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError, internal

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
+from trizone.cluster.topology import Partition
 from trizone.cluster.wire import node_pb2
 
 SILENT_SECONDS = 3.0
@@ -149,6 +150,16 @@ class View:
                 if partition not in found or found[partition].epoch < leader.epoch:
                     found[partition] = leader
         return found
+
+    def reports(self, partition: Partition) -> list[node_pb2.ReplicaReport]:
+        """The latest reports of the partition's replicas."""
+        nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
+        return [seen.replicas[partition.id] for seen in nodes if partition.id in seen.replicas]
+
+    def leader_report(self, partition: Partition) -> node_pb2.ReplicaReport | None:
+        """The report of the partition's serving leader with the highest epoch."""
+        serving = (report for report in self.reports(partition) if report.serving)
+        return max(serving, key=lambda report: report.epoch, default=None)
 
     def serving(self) -> frozenset[int]:
         """Replicas that lead and serve."""

@@ -45,6 +45,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Node/": _ASKING,
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),
+    "Admin/ChangeRecord": _ASKING,
     "Admin/": _CONTROL,
     "Member/": frozenset({AUTO_ADMIN}),
     "Replicator/Status": frozenset({ROUTER}),

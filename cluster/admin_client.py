@@ -23,7 +23,14 @@ ELECTION_PAUSE = 0.2
 
 _STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
 
-Reply = TypeVar("Reply", admin_pb2.TableReply, admin_pb2.UserReply, admin_pb2.NodeReply, common_pb2.CatalogUpdate)
+Reply = TypeVar(
+    "Reply",
+    admin_pb2.TableReply,
+    admin_pb2.UserReply,
+    admin_pb2.NodeReply,
+    admin_pb2.RecordReply,
+    common_pb2.CatalogUpdate,
+)
 Updates = AsyncIterator[common_pb2.CatalogUpdate]
 
 _log = logging.getLogger(__name__)
@@ -148,7 +155,7 @@ class AdminClient:
             self._addresses.append(address)
 
 
-def raise_for_error(reply: admin_pb2.TableReply | admin_pb2.UserReply) -> None:
+def raise_for_error(reply: admin_pb2.TableReply | admin_pb2.UserReply | admin_pb2.RecordReply) -> None:
     """Raise the Conflict or other ApiError that the reply carries, if any."""
     if reply.error_type == Conflict.TYPE:
         raise Conflict(reply.error_message)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from google.protobuf.message import DecodeError
 from msgspec import MsgspecError
@@ -16,6 +16,8 @@ from msgspec import MsgspecError
 from trizone.cluster.admin_client import AdminClient, NoLeaderError, Updates, raise_for_error
 from trizone.cluster.convert import table_from_wire, update_from_wire
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
+from trizone.cluster.record_client import RecordClient
+from trizone.cluster.records import RecordKind, Value
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -52,6 +54,7 @@ class CatalogClient:
         self._transport = transport
         self._cluster_id = cluster_id
         self._admin = AdminClient(transport, auto_admins)
+        self._records = RecordClient(self._admin, cluster_id)
         self._seeds = list(seeds)
         self._record = record
         self.region_levels: dict[str, int] = {}
@@ -153,6 +156,14 @@ class CatalogClient:
             "Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version)
         )
 
+    async def change_record(
+        self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
+    ) -> Value | None:
+        """As `RecordClient.change`, and wait until this copy shows the result."""
+        value = await self._records.change(kind, record_id, modify)
+        await self._catch_up(*self._records.visible_at)
+        return value
+
     async def _change_table(self, method: str, request: admin_pb2.TableRequest) -> Table:
         return table_from_wire((await self._submit(method, request)).table).table
 
@@ -166,9 +177,12 @@ class CatalogClient:
             _log.warning("no auto-admin answered %s as the leader", method)
             raise unavailable("No auto-admin answers: tables cannot be changed now, reads and writes go on") from None
         raise_for_error(reply)
-        if not (self.watching and await self.wait_for(reply.epoch, reply.version, REFRESH_TIMEOUT)):
-            await self.refresh()
+        await self._catch_up(reply.epoch, reply.version)
         return reply
+
+    async def _catch_up(self, epoch: int, version: int) -> None:
+        if not (self.watching and await self.wait_for(epoch, version, REFRESH_TIMEOUT)):
+            await self.refresh()
 
     # --- following ---
 

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from trizone.cluster.records import CatalogRecord
 from trizone.cluster.topology import (
     CatalogTable,
     CatalogUpdate,
@@ -123,6 +124,16 @@ def user_from_wire(record: common_pb2.UserRecord) -> CatalogUser:
     return CatalogUser(decode_user(record.definition), record.version)
 
 
+def record_to_wire(record: CatalogRecord) -> common_pb2.KindRecord:
+    """A record of any other kind."""
+    return common_pb2.KindRecord(key=record.key, body=record.body, version=record.version)
+
+
+def record_from_wire(record: common_pb2.KindRecord) -> CatalogRecord:
+    """A record of any other kind."""
+    return CatalogRecord(record.key, record.body, record.version)
+
+
 def update_to_wire(update: CatalogUpdate) -> common_pb2.CatalogUpdate:
     """A change of catalog and topology."""
     return common_pb2.CatalogUpdate(
@@ -140,6 +151,8 @@ def update_to_wire(update: CatalogUpdate) -> common_pb2.CatalogUpdate:
         removed_users=update.removed_users,
         tombstones=[table_to_wire(record.table, record.version) for record in update.tombstones],
         removed_tombstones=update.removed_tombstones,
+        records=[record_to_wire(record) for record in update.records],
+        removed_records=update.removed_records,
         feature_level=update.feature_level,
         required_level=update.required_level,
     )
@@ -162,6 +175,8 @@ def update_from_wire(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
         removed_users=tuple(update.removed_users),
         tombstones=tuple(table_from_wire(record) for record in update.tombstones),
         removed_tombstones=tuple(update.removed_tombstones),
+        records=tuple(record_from_wire(record) for record in update.records),
+        removed_records=tuple(update.removed_records),
         feature_level=update.feature_level,
         required_level=update.required_level,
     )

@@ -33,6 +33,9 @@ class Feature(IntEnum):
     TABLE_TOMBSTONES = 3
     """The catalog keeps a tombstone of a deleted global table, and `Regions/Tombstones` delivers it."""
 
+    CATALOG_RECORDS = 4
+    """The catalog holds records by kind, such as jobs."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

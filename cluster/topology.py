@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import Literal, TypeAlias, TypeVar
 
 from trizone.cluster.features import Feature
+from trizone.cluster.records import CatalogRecord, Records, each_record, merge_records
 from trizone.dynamo.table import Table
 from trizone.dynamo.user import User
 
@@ -161,9 +162,11 @@ class CatalogUpdate:
     removed_tombstones: tuple[int, ...] = ()
     feature_level: int = 0  # 0 in a difference: unchanged
     required_level: int = 0  # 0 in a difference: unchanged
+    records: tuple[CatalogRecord, ...] = ()
+    removed_records: tuple[str, ...] = ()
 
 
-Kind: TypeAlias = Literal["table", "partition", "node", "user", "tombstone"]
+Kind: TypeAlias = Literal["table", "partition", "node", "user", "tombstone", "record"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +175,8 @@ class Removal:
 
     version: int
     kind: Kind
-    id: int
+    id: int = 0
+    key: str = ""  # of a `CatalogRecord`
 
 
 class UpdateRefused(Exception):  # noqa: N818 - a refusal, not a fault
@@ -208,6 +212,7 @@ class Topology:
     tombstones: Mapping[int, CatalogTable] = field(default_factory=dict)  # of deleted global tables
     feature_level: int = 0
     required_level: int = 0
+    records: Records = field(default_factory=dict)
     _names: Mapping[str, int] = field(default_factory=dict, repr=False)
     _internal: Mapping[str, int] = field(default_factory=dict, repr=False)
     _ranges: Mapping[int, _Range] = field(default_factory=dict, repr=False)
@@ -301,6 +306,8 @@ class Topology:
             removed_users=tuple(removal.id for removal in removed if removal.kind == "user"),
             tombstones=tuple(record for record in self.tombstones.values() if record.version > from_version),
             removed_tombstones=tuple(removal.id for removal in removed if removal.kind == "tombstone"),
+            records=tuple(record for record in each_record(self.records) if record.version > from_version),
+            removed_records=tuple(removal.key for removal in removed if removal.kind == "record"),
             feature_level=self.feature_level,
             required_level=self.required_level,
         )
@@ -317,6 +324,7 @@ class Topology:
             nodes=self._all_nodes(),
             users=tuple(self.users.values()),
             tombstones=tuple(self.tombstones.values()),
+            records=tuple(each_record(self.records)),
             feature_level=self.feature_level,
             required_level=self.required_level,
         )
@@ -339,6 +347,7 @@ def _replaced(update: CatalogUpdate) -> Topology:
         former_nodes=MappingProxyType({record.id: record for record in update.nodes if record.removed}),
         users=MappingProxyType({record.user.id: record for record in update.users}),
         tombstones=_tombstones({}, update),
+        records=merge_records({}, update.records),
         complete_since=update.version,
         feature_level=update.feature_level,
         required_level=update.required_level,
@@ -373,6 +382,7 @@ def _advanced(topology: Topology, update: CatalogUpdate) -> Topology:
         former_nodes=MappingProxyType({id: record for id, record in known.items() if record.removed}),  # noqa: A001
         users=_users(topology, update),
         tombstones=_tombstones(topology.tombstones, update),
+        records=merge_records(topology.records, update.records, update.removed_records),
         removals=removals,
         complete_since=complete_since,
         feature_level=max(topology.feature_level, update.feature_level),
@@ -415,6 +425,7 @@ def _remembered(topology: Topology, update: CatalogUpdate) -> tuple[tuple[Remova
         *(Removal(update.version, "node", node) for node in update.removed_nodes),
         *(Removal(update.version, "user", user) for user in update.removed_users),
         *(Removal(update.version, "tombstone", table) for table in update.removed_tombstones),
+        *(Removal(update.version, "record", key=key) for key in update.removed_records),
     )
     forgotten = removals[:-REMOVALS_KEPT]
     if not forgotten:

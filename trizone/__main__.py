@@ -18,6 +18,7 @@ from trizone.parent import die_with_parent
 from trizone.region_commands import add_region_commands
 from trizone.request_commands import add_request_commands
 from trizone.status_commands import add_status_commands
+from trizone.table_commands import add_table_commands
 from trizone.up_commands import add_up_commands
 from trizone.user_commands import add_user_commands
 
@@ -32,6 +33,7 @@ def parser() -> argparse.ArgumentParser:
 
     add_up_commands(commands)
     add_status_commands(commands)
+    add_table_commands(commands)
     add_request_commands(commands)
     add_commands(commands)
     add_user_commands(commands)

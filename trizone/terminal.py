@@ -46,6 +46,11 @@ def printable(text: str) -> str:
     return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
+def progress_bar(fraction: float, width: int = 20) -> str:
+    """Such as "[#####---------------]  25%". It rounds down, so only finished work shows 100%."""
+    return f"[{'#' * int(fraction * width):-<{width}}] {int(fraction * 100):3}%"
+
+
 def counted(count: int, noun: str) -> str:
     """Such as "1 router" and "2 routers"."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

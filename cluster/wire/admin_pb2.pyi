@@ -96,6 +96,36 @@ class UserReply(_message.Message):
     in_doubt: bool
     def __init__(self, user: _Optional[_Union[_common_pb2.UserRecord, _Mapping]] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
 
+class RecordRequest(_message.Message):
+    __slots__ = ("cluster_id", "record", "write")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    record: _common_pb2.KindRecord
+    write: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., write: bool = ...) -> None: ...
+
+class RecordReply(_message.Message):
+    __slots__ = ("record", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NOT_LEADER_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    IN_DOUBT_FIELD_NUMBER: _ClassVar[int]
+    record: _common_pb2.KindRecord
+    epoch: int
+    version: int
+    error_type: str
+    error_message: str
+    not_leader: bool
+    leader: str
+    in_doubt: bool
+    def __init__(self, record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
+
 class NodeRequest(_message.Message):
     __slots__ = ("cluster_id", "node", "change")
     class Change(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):

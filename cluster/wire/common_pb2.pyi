@@ -103,6 +103,16 @@ class UserRecord(_message.Message):
     version: int
     def __init__(self, user: _Optional[int] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., version: _Optional[int] = ...) -> None: ...
 
+class KindRecord(_message.Message):
+    __slots__ = ("key", "body", "version")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    body: bytes
+    version: int
+    def __init__(self, key: _Optional[str] = ..., body: _Optional[bytes] = ..., version: _Optional[int] = ...) -> None: ...
+
 class ReplicaRecord(_message.Message):
     __slots__ = ("replica", "node", "zone", "log_only")
     REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -174,7 +184,7 @@ class PartitionRecord(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CatalogUpdate(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones")
+    __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones", "records", "removed_records")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     FROM_VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -193,6 +203,8 @@ class CatalogUpdate(_message.Message):
     REQUIRED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     from_version: int
@@ -211,4 +223,6 @@ class CatalogUpdate(_message.Message):
     required_level: int
     tombstones: _containers.RepeatedCompositeFieldContainer[TableRecord]
     removed_tombstones: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ...) -> None: ...
+    records: _containers.RepeatedCompositeFieldContainer[KindRecord]
+    removed_records: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_version: _Optional[int] = ..., version: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tables: _Optional[_Iterable[int]] = ..., partitions: _Optional[_Iterable[_Union[PartitionRecord, _Mapping]]] = ..., removed_partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[_Union[NodeRecord, _Mapping]]] = ..., removed_nodes: _Optional[_Iterable[int]] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., users: _Optional[_Iterable[_Union[UserRecord, _Mapping]]] = ..., removed_users: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., required_level: _Optional[int] = ..., tombstones: _Optional[_Iterable[_Union[TableRecord, _Mapping]]] = ..., removed_tombstones: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[_Union[KindRecord, _Mapping]]] = ..., removed_records: _Optional[_Iterable[str]] = ...) -> None: ...

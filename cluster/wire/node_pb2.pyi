@@ -43,8 +43,22 @@ class Report(_message.Message):
     supported_level: int
     def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., supported_level: _Optional[int] = ...) -> None: ...
 
+class JobProgress(_message.Message):
+    __slots__ = ("job", "done", "total", "finished", "checkpoint")
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    FINISHED_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
+    job: str
+    done: int
+    total: int
+    finished: bool
+    checkpoint: bytes
+    def __init__(self, job: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., finished: bool = ..., checkpoint: _Optional[bytes] = ...) -> None: ...
+
 class ReplicaReport(_message.Message):
-    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only")
+    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +70,7 @@ class ReplicaReport(_message.Message):
     SIZE_FIELD_NUMBER: _ClassVar[int]
     SERVING_FIELD_NUMBER: _ClassVar[int]
     FILLED_INDEXES_FIELD_NUMBER: _ClassVar[int]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
     MEMBERSHIP_VERSION_FIELD_NUMBER: _ClassVar[int]
     VOTERS_FIELD_NUMBER: _ClassVar[int]
     OLD_VOTERS_FIELD_NUMBER: _ClassVar[int]
@@ -73,13 +88,14 @@ class ReplicaReport(_message.Message):
     size: int
     serving: bool
     filled_indexes: _containers.RepeatedScalarFieldContainer[int]
+    jobs: _containers.RepeatedCompositeFieldContainer[JobProgress]
     membership_version: int
     voters: _containers.RepeatedScalarFieldContainer[int]
     old_voters: _containers.RepeatedScalarFieldContainer[int]
     learners: _containers.RepeatedScalarFieldContainer[int]
     lacks_state: bool
     log_only: bool
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ...) -> None: ...
 
 class CatalogRequest(_message.Message):
     __slots__ = ("cluster_id",)

@@ -6,7 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from trizone.autoadmin.catalog import Catalog, Counters, first_change, with_user, without_user
+from trizone.autoadmin.catalog import Catalog, Counters, first_change
+from trizone.autoadmin.user_changes import with_user, without_user
 from trizone.cluster.convert import update_from_wire, update_to_wire
 from trizone.cluster.topology import Topology
 from trizone.dynamo import user as users

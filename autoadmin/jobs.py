@@ -1,0 +1,106 @@
+"""Keeps the job records current: starts and ends index jobs, saves reported progress, and prunes old jobs. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.record_changes import with_records
+from trizone.autoadmin.view import View
+from trizone.cluster.features import Feature
+from trizone.cluster.jobs import INDEX_JOB, JOBS, Job, PartProgress, index_job_id
+from trizone.cluster.topology import CatalogTable, Partition, Topology
+from trizone.cluster.wire import node_pb2
+
+ENDED_JOBS_MAX = 200
+"""Of each kind."""
+ENDED_JOBS_KEPT_S = 90 * 86_400
+"""As long as DynamoDB lists exports and imports."""
+_HASH_BYTES = 16
+
+
+def with_index_jobs(catalog: Catalog, change: CatalogChange, now: float) -> CatalogChange:
+    """`change` with a job for each index that it adds to an existing table."""
+    if not catalog.topology.enabled(Feature.CATALOG_RECORDS):
+        return change
+    jobs = dict(_missing_index_jobs(catalog.topology, change.update.tables, now))
+    return with_records(catalog, JOBS, jobs, change) or change
+
+
+def with_current_jobs(catalog: Catalog, view: View, now: float) -> CatalogChange | None:
+    """The change that brings all jobs up to date, if one is needed. `now` is wall-clock time."""
+    topology = catalog.topology
+    if not topology.enabled(Feature.CATALOG_RECORDS):
+        return None
+    jobs = JOBS.all(topology.records)
+    changed: dict[str, Job | None] = dict(_missing_index_jobs(topology, topology.tables.values(), now))
+    for job_id, job in jobs.items():
+        if job.running and job.kind == INDEX_JOB:
+            changed[job_id] = _index_job(job_id, job, topology, view, now)
+        elif job.running and (parts := _reported_parts(job_id, topology.partitions_of(job.table), view)):
+            changed[job_id] = job.with_progress(parts)
+        elif not job.running and len(job.parts) > 1:
+            changed[job_id] = _summed(job)
+    return with_records(catalog, JOBS, changed | dict.fromkeys(_expired(jobs, now)))
+
+
+def _missing_index_jobs(topology: Topology, tables: Iterable[CatalogTable], now: float) -> Iterator[tuple[str, Job]]:
+    for table in (record.table for record in tables if record.table.status != "CREATING"):
+        for index in table.global_indexes:
+            if index.status == "CREATING" and JOBS.get(topology.records, index_job_id(index.table)) is None:
+                yield index_job_id(index.table), Job(INDEX_JOB, table.id, f"{table.name}/{index.name}", now)
+
+
+def _index_job(job_id: str, job: Job, topology: Topology, view: View, now: float) -> Job:
+    """Its parts are the table's current partitions. One without a leader keeps its saved progress."""
+    table = topology.table(job.table)
+    indexes = table.global_indexes if table else ()
+    index = next((each for each in indexes if index_job_id(each.table) == job_id), None)
+    if index is None:
+        return job.ended_as("CANCELLED", now, f"The {'index' if table else 'table'} was deleted.")
+    parts = {}
+    for partition in topology.partitions_of(job.table):
+        name, report = str(partition.id), view.leader_report(partition)
+        if report is None:
+            parts[name] = job.parts.get(name, PartProgress())
+        elif index.table in report.filled_indexes or index.status != "CREATING":
+            parts[name] = PartProgress(report.items, report.items, finished=True)
+        else:
+            parts[name] = PartProgress(_items_filled(job_id, partition, report), report.items)
+    job = replace(job, parts=parts)
+    return job if index.status == "CREATING" else job.ended_as("COMPLETED", now)
+
+
+def _items_filled(job_id: str, partition: Partition, report: node_pb2.ReplicaReport) -> int:
+    """An estimate from the backfill's place in the hash range, over which items are spread evenly."""
+    reached = next((progress.checkpoint for progress in report.jobs if progress.job == job_id), b"")
+    low, high, at = (int.from_bytes(key[:_HASH_BYTES]) for key in (partition.low, partition.high, reached))
+    return report.items * (min(max(at, low), high) - low) // max(1, high - low)
+
+
+def _reported_parts(job_id: str, partitions: Iterable[Partition], view: View) -> dict[str, PartProgress]:
+    return {
+        str(partition.id): PartProgress(progress.done, progress.total, progress.finished, progress.checkpoint)
+        for partition in partitions
+        if (report := view.leader_report(partition)) is not None
+        for progress in report.jobs
+        if progress.job == job_id
+    }
+
+
+def _summed(job: Job) -> Job:
+    parts = job.parts.values()
+    done, total = sum(part.done for part in parts), sum(part.total for part in parts)
+    return replace(job, parts={"all": PartProgress(done, total, all(part.finished for part in parts))})
+
+
+def _expired(jobs: Mapping[str, Job], now: float) -> Iterator[str]:
+    kept: Counter[str] = Counter()
+    for job_id, job in sorted(jobs.items(), key=lambda pair: (-pair[1].ended, pair[0])):
+        if not job.running:
+            kept[job.kind] += 1
+            if kept[job.kind] > ENDED_JOBS_MAX or now - job.ended > ENDED_JOBS_KEPT_S:
+                yield job_id

@@ -1,0 +1,21 @@
+"""`trizone table`: the commands for one table. Each subcommand lives in the module of its feature."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from typing import TypeAlias
+
+from trizone.arguments import Parser
+
+AddCommand: TypeAlias = "Callable[[argparse._SubParsersAction[Parser]], None]"
+
+SUBCOMMANDS: tuple[AddCommand, ...] = ()
+
+
+def add_table_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add `trizone table …` to the command line."""
+    table = commands.add_parser("table", help="work with one table")
+    actions = table.add_subparsers(dest="action", required=True, metavar="ACTION")
+    for add in SUBCOMMANDS:
+        add(actions)
