@@ -13,6 +13,7 @@ HOST = "127.0.0.1"
 ALL_ADDRESSES = "0.0.0.0"
 CHOICES = range(20_000, 32_000)
 """Below Linux's ephemeral range, so that no outgoing connection takes a port between two starts."""
+_reserved: set[int] = set()
 
 
 def resolve(host: str) -> str:
@@ -39,10 +40,13 @@ def _probe(host: str, port: int) -> None:
         probe.listen(1)
 
 
-def choose(wanted: dict[str, tuple[str, ...]], known: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
+def choose(
+    wanted: dict[str, tuple[str, ...]], known: dict[str, dict[str, int]], *, shared: bool = False
+) -> dict[str, dict[str, int]]:
     """A port for every purpose of every process in `wanted`: the known one while it is free, else a new one.
 
-    The known ports of other processes are kept.
+    The known ports of other processes are kept. `shared`: the launchers of sibling regions reserve the same known
+    ports, so their reservations are no obstacle.
     """
     chosen = {name: dict(purposes) for name, purposes in known.items()}
     taken = {port for purposes in known.values() for port in purposes.values()}
@@ -50,27 +54,31 @@ def choose(wanted: dict[str, tuple[str, ...]], known: dict[str, dict[str, int]])
     for name, purposes in wanted.items():
         ports = chosen.setdefault(name, {})
         for purpose in purposes:
-            if purpose not in ports or not is_free(ports[purpose]):
+            saved = ports.get(purpose)
+            if saved is None or not (_reserve(saved) or (shared and is_free(saved))):
                 ports[purpose] = next(
-                    port for port in candidates if port not in taken and is_free(port) and _reserve(port)
+                    port for port in candidates if port not in taken and port not in _reserved and _reserve(port)
                 )
-                taken.add(ports[purpose])
-            else:
-                _reserve(ports[purpose])
     return chosen
 
 
 def _reserve(port: int) -> bool:
-    """Keep other clusters from choosing `port` until this process ends; False if one has chosen it already.
+    """Keep other clusters from choosing `port` until this process ends; False if it is bound or another has it.
 
     A chosen port is unbound while its service starts or restarts. The reservation is a name of an abstract socket.
     """
+    if not is_free(port):
+        return False
+    if port in _reserved:
+        return True
     with socket.socket(socket.AF_UNIX) as reservation:
         try:
             reservation.bind(f"\0trizone-reserved-port-{port}")
         except OSError as error:
-            return error.errno != errno.EADDRINUSE
+            if error.errno == errno.EADDRINUSE:
+                return False
         reservation.detach()  # the descriptor stays open
+    _reserved.add(port)
     return True
 
 

@@ -117,10 +117,9 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         raise CommandError(f"The folder {path} holds a cluster of a single region; name another with --data.")
     with _locked(path):
         known = known_replicators(path)
-        wanted = dict.fromkeys(names, ("replicator",))
         taken = {name: {"replicator": port} for name, port in known.items()}
         running = {name for name in known if DataDirectory(path / name).in_use()}
-        chosen = ports.choose({name: purposes for name, purposes in wanted.items() if name not in running}, taken)
+        chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
         replicators = {name: purposes["replicator"] for name, purposes in chosen.items()}
         write_json(path / REGIONS_FILE, {"format": FORMAT, "replicators": replicators})
     return {

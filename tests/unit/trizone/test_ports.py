@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -43,3 +45,10 @@ def test_a_held_port_is_closed_to_strangers_and_open_to_routers() -> None:
 def test_clusters_that_start_at_once_get_different_ports(monkeypatch):
     monkeypatch.setattr("random.sample", lambda choices, _count: choices)
     assert ports.choose({"node": ("listen",)}, {}) != ports.choose({"node": ("listen",)}, {})
+
+
+def test_a_copy_of_a_starting_cluster_does_not_reuse_its_ports():
+    wanted = {"node": ("listen",)}
+    known = ports.choose(wanted, {})
+    copy = f"from trizone import ports; print(ports.choose({wanted}, {known})['node']['listen'])"
+    assert int(subprocess.check_output([sys.executable, "-c", copy])) != known["node"]["listen"]
