@@ -9,6 +9,7 @@ import msgspec
 
 from trizone.cluster.conflict import Conflict
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.topology import (
     CatalogTable,
     CatalogUpdate,
@@ -182,7 +183,7 @@ class NewTables:
                     counters.partition + number,
                     table.id,
                     placement.low,
-                    placement.high,
+                    KeyRange.of_hashes(placement.low, placement.high).high,
                     replicas,
                     preferred_leader=next(place.replica for place in replicas if place.node == placement.leader),
                     version=self.version,

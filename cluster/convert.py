@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.records import CatalogRecord
 from trizone.cluster.topology import (
     CatalogTable,
@@ -72,11 +73,15 @@ def table_from_wire(record: common_pb2.TableRecord) -> CatalogTable:
 
 def partition_to_wire(partition: Partition) -> common_pb2.PartitionRecord:
     """A partition's record."""
+    keys = partition.keys
+    hashes = KeyRange.of_hashes(keys.first_hash, keys.last_hash)
     return common_pb2.PartitionRecord(
         partition=partition.id,
         table=partition.table,
-        low=partition.low,
-        high=partition.high,
+        low=keys.first_hash,
+        high=keys.last_hash,
+        low_key=b"" if keys.low == hashes.low else keys.low,
+        high_key=b"" if keys.high == hashes.high else keys.high,
         replicas=[
             common_pb2.ReplicaRecord(replica=place.replica, node=place.node, zone=place.zone, log_only=place.log_only)
             for place in partition.replicas
@@ -92,6 +97,8 @@ def partition_to_wire(partition: Partition) -> common_pb2.PartitionRecord:
         ],
         change=common_pb2.PartitionRecord.Change.Name(partition.change),
         founders=partition.founders,
+        parent=partition.parent,
+        children=partition.children,
     )
 
 
@@ -100,8 +107,8 @@ def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
     return Partition(
         record.partition,
         record.table,
-        record.low,
-        record.high,
+        record.low_key or record.low,
+        record.high_key or KeyRange.of_hashes(record.low, record.high).high,
         tuple(ReplicaPlace(place.replica, place.node, place.zone, place.log_only) for place in record.replicas),
         record.membership_version,
         record.preferred_leader,
@@ -111,6 +118,8 @@ def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
         tuple(DropOrder(order.replica, order.node, order.membership_version) for order in record.dropping),
         MembershipChange(record.change),
         tuple(record.founders),
+        record.parent,
+        tuple(record.children),
     )
 
 

@@ -30,7 +30,7 @@ from trizone.cluster.requests.call import Call, NodeOperation
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
-from trizone.dynamo.keys import HASH_SIZE, row_key
+from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import Item, dump, load
 
@@ -100,7 +100,7 @@ def ledger_table(created: float) -> Table:
 def ledger_call(table: Table, operation: NodeOperation, operation_id: int = 0) -> Call:
     """The call that carries one of the operations below to its partition."""
     assert isinstance(operation, storage_pb2.Get | storage_pb2.Update | storage_pb2.Delete)
-    return Call(table, operation.key[:HASH_SIZE], operation, operation_id)
+    return Call(table, operation.key, operation, operation_id)
 
 
 # --- operations ---

@@ -7,17 +7,17 @@ from typing import Protocol
 
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, ledger_call, row_in_the_way, row_of
-from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
+from trizone.cluster.requests.fan_out import RoutingView
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, internal
-from trizone.dynamo.keys import HASH_SIZE
 
 TRIES_MAX = 10
 """Retries when an attempt changes concurrently. Each change brings it one step closer to its outcome."""
 
 
-class SettlementCaller(Protocol):
+class SettlementCaller(RoutingView, Protocol):
     """The awaitable methods of the request executor."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:
@@ -48,17 +48,22 @@ async def settle(caller: SettlementCaller, topology: Topology, transaction: byte
     raise internal("The transaction goes on changing")
 
 
-async def finish(
-    caller: SettlementCaller, topology: Topology, attempt: bytes, items: Iterable[ItemLocation], *, commit: bool
-) -> None:
-    """Send the attempt's outcome to the participants, and return once all have committed it.
+async def finish(caller: SettlementCaller, attempt: bytes, items: Sequence[ItemLocation], *, commit: bool) -> None:
+    """Send the attempt's outcome to the participants, and return once all have committed it. The children
+    of a participant that has split hold its marks, and get the outcome in its place.
 
     Raises ApiError if one does not reply; it may or may not have received the outcome.
     """
-    results = await caller.call_all(finish_calls(topology, attempt, items, commit=commit))
-    for result in results:
-        if isinstance(result, ApiError) and not isinstance(result, StalePlanError):
-            raise result
+    while True:
+        topology = caller.topology
+        results = await caller.call_all(finish_calls(topology, attempt, items, commit=commit))
+        for result in results:
+            if isinstance(result, ApiError) and not isinstance(result, StalePlanError):
+                raise result
+        if not any(isinstance(result, PartitionSplitError) for result in results):
+            return  # any other stale plan is for a deleted table
+        if caller.topology is topology:
+            raise PartitionSplitError
 
 
 def finish_calls(topology: Topology, attempt: bytes, items: Iterable[ItemLocation], *, commit: bool) -> list[Call]:
@@ -66,7 +71,7 @@ def finish_calls(topology: Topology, attempt: bytes, items: Iterable[ItemLocatio
     keys: dict[tuple[int, int], list[bytes]] = {}
     for item in items:
         try:
-            partition = topology.partition_for(item.table, item.key[:HASH_SIZE])
+            partition = topology.partition_for(item.table, item.key)
         except LookupError:
             continue
         keys.setdefault((item.table, partition.id), []).append(item.key)
@@ -74,5 +79,5 @@ def finish_calls(topology: Topology, attempt: bytes, items: Iterable[ItemLocatio
     for (table_id, _), of_partition in keys.items():
         if (table := topology.table(table_id)) is not None:
             operation = storage_pb2.Finish(attempt=attempt, commit=commit, keys=of_partition)
-            calls.append(Call(table, of_partition[0][:HASH_SIZE], operation))
+            calls.append(Call(table, of_partition[0], operation))
     return calls

@@ -7,14 +7,16 @@ membership and leaders.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
+from functools import cached_property
 from types import MappingProxyType
 from typing import Literal, TypeAlias, TypeVar
 
 from trizone.cluster.features import Feature
+from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.records import CatalogRecord, Records, each_record, merge_records
 from trizone.dynamo.table import Table
 from trizone.dynamo.user import User
@@ -26,10 +28,13 @@ REMOVALS_KEPT = 1_000
 
 
 class PartitionState(IntEnum):
-    """ACTIVE, or DROPPED: the order to drop exactly the replicas listed. The numbers are those of the wire."""
+    """DROPPED is the order to drop exactly the replicas listed. A SEALED partition has split: its children own its
+    keys, and it serves only its changes. The numbers are those of the wire.
+    """
 
     ACTIVE = 0
     DROPPED = 1
+    SEALED = 2
 
 
 class MembershipChange(IntEnum):
@@ -84,12 +89,12 @@ class DropOrder:
 
 @dataclass(frozen=True, slots=True)
 class Partition:
-    """The hash range `low`..`high` (16 bytes each, both inclusive) of a table, and its replicas.
+    """A table's row keys from `low`, inclusive, to `high`, exclusive, and their replicas.
 
     `replicas` should exist. All but the `leaving` ones (by id) should vote; those are dropped once the others vote.
     `membership_version` is the newest that a leader reported to auto-admin. `preferred_leader` is a replica id, or 0
     for no preference. `founders` are the ids of the initial voters and never change. Every later replica starts as a
-    learner.
+    learner. `parent` is 0 unless a split created the partition; `children` are the left and the right one.
     """
 
     id: int
@@ -105,10 +110,17 @@ class Partition:
     dropping: tuple[DropOrder, ...] = ()
     change: MembershipChange = MembershipChange.NONE
     founders: tuple[int, ...] = ()
+    parent: int = 0
+    children: tuple[int, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.founders:
             object.__setattr__(self, "founders", tuple(place.replica for place in self.replicas))
+
+    @property
+    def keys(self) -> KeyRange:
+        """The partition's range, which never changes."""
+        return KeyRange(self.low, self.high)
 
     @property
     def wanted_voters(self) -> tuple[ReplicaPlace, ...]:
@@ -185,7 +197,7 @@ class UpdateRefused(Exception):  # noqa: N818 - a refusal, not a fault
 
 @dataclass(frozen=True, slots=True)
 class _Range:
-    """A table's partitions in hash order, with their lower bounds for searching."""
+    """A table's partitions in key order, with their lower bounds for searching."""
 
     lows: tuple[bytes, ...]
     partitions: tuple[Partition, ...]
@@ -253,20 +265,57 @@ class Topology:
         """The partition of this id, dropped ones included."""
         return self.partitions.get(partition)
 
-    def partition_for(self, table: int, hash: bytes) -> Partition:  # noqa: A002
-        """The active partition whose range holds `hash` (16 bytes). Raises LookupError when there is none."""
+    def partition_for(self, table: int, key: bytes) -> Partition:
+        """The active partition that owns the row key. Raises LookupError when there is none."""
         ranges = self._ranges.get(table)
         if ranges is None:
             raise LookupError(f"table {table} has no partitions in catalog version {self.version}")
-        index = bisect_right(ranges.lows, hash) - 1
-        if index >= 0 and hash <= ranges.partitions[index].high:
+        index = bisect_right(ranges.lows, key) - 1
+        if index >= 0 and key < ranges.partitions[index].high:
             return ranges.partitions[index]
-        raise LookupError(f"no partition of table {table} holds {hash.hex()} in catalog version {self.version}")
+        raise LookupError(f"no partition of table {table} holds {key.hex()} in catalog version {self.version}")
+
+    def partition_before(self, table: int, end: bytes) -> Partition:
+        """The active partition that owns the keys just below `end`. Raises LookupError when there is none."""
+        if ranges := self._ranges.get(table):
+            index = bisect_left(ranges.lows, end) - 1
+            if index >= 0 and end <= ranges.partitions[index].high:
+                return ranges.partitions[index]
+        raise LookupError(f"no partition of table {table} reaches {end.hex()} in catalog version {self.version}")
 
     def partitions_of(self, table: int) -> tuple[Partition, ...]:
-        """The table's active partitions in hash order; empty when it is unknown."""
+        """The table's active partitions in key order; empty when it is unknown."""
         ranges = self._ranges.get(table)
         return ranges.partitions if ranges else ()
+
+    def sealed_partitions_of(self, table: int) -> tuple[Partition, ...]:
+        """The table's sealed partitions by id, so parents come before their children."""
+        return self._sealed.get(table, ())
+
+    @cached_property
+    def _sealed(self) -> Mapping[int, tuple[Partition, ...]]:
+        sealed: dict[int, list[Partition]] = {}
+        for partition in self.partitions.values():
+            if partition.state is PartitionState.SEALED:
+                sealed.setdefault(partition.table, []).append(partition)
+        return {table: tuple(sorted(found, key=lambda each: each.id)) for table, found in sealed.items()}
+
+    def with_split(self, parent: int, split: Split) -> Topology:
+        """A view for routing in which `parent` has split; this same object unless `parent` is active.
+
+        The children list the parent's replicas: the nodes are right, the replica ids are not.
+        """
+        known = self.partitions.get(parent)
+        if known is None or known.state is not PartitionState.ACTIVE:
+            return self
+        family = (
+            replace(known, state=PartitionState.SEALED, children=(split.left, split.right)),
+            replace(known, id=split.left, high=split.cut, parent=parent, children=()),
+            replace(known, id=split.right, low=split.cut, parent=parent, children=()),
+        )
+        return _advanced(
+            self, CatalogUpdate(self.cluster_id, self.epoch, self.version, self.version, partitions=family)
+        )
 
     def with_update(self, update: CatalogUpdate) -> Topology:
         """The view after `update`: this same object when the update is not newer.

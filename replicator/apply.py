@@ -9,7 +9,6 @@ from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.regions import PRESENT, replica_of
 from trizone.dynamo.table import Table
 
@@ -99,7 +98,7 @@ class RegionApplier:
         calls = [
             Call(
                 table,
-                rows[0].key[:HASH_SIZE],
+                rows[0].key,
                 storage_pb2.RegionalWrite(
                     life=request.table.life, source=request.source, position=request.position, rows=rows
                 ),
@@ -127,7 +126,7 @@ async def mend(
 ) -> regions_pb2.MendReply:
     """Write the rows that win conflict resolution. Raises ApiError."""
     calls = [
-        Call(table, some[0].key[:HASH_SIZE], storage_pb2.RegionalWrite(rows=some, read_ms=read_ms))
+        Call(table, some[0].key, storage_pb2.RegionalWrite(rows=some, read_ms=read_ms))
         for some in by_partition(topology, table, rows)
     ]
     reply = regions_pb2.MendReply()
@@ -148,7 +147,7 @@ def by_partition(
     found: dict[int, list[storage_pb2.RegionalRow]] = {}
     for row in rows:
         try:
-            partition = topology.partition_for(table.id, row.key[:HASH_SIZE])
+            partition = topology.partition_for(table.id, row.key)
         except LookupError as error:
             raise NotInRegionError(str(error)) from error
         found.setdefault(partition.id, []).append(row)

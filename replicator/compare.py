@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -177,11 +178,11 @@ class Comparer:
     async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
         total = items = 0
         for partition in self._topology().partitions_of(table.id):
-            low, high = max(partition.low, range_.low), min(partition.high, range_.high)
+            low, high = max(partition.keys.first_hash, range_.low), min(partition.keys.last_hash, range_.high)
             after = b""
             while low <= high:
                 digest = storage_pb2.Digest(low=low, high=high, after=after)
-                reply = (await self._requests.call(Call(table, partition.low, digest))).digest
+                reply = (await self._requests.call(Call.to(partition, table, digest))).digest
                 total += int.from_bytes(reply.sum, "big")
                 items += reply.items
                 after = reply.after
@@ -229,19 +230,13 @@ class Comparer:
         """The next rows of a range, of the first partition that has any."""
         start = max(range_.low, after[:HASH_SIZE])
         for partition in self._topology().partitions_of(table.id):
-            low, high = max(partition.low, start), min(partition.high, range_.high)
+            low, high = max(partition.keys.first_hash, start), min(partition.keys.last_hash, range_.high)
             if low > high:
                 continue
-            read = storage_pb2.ReadRange(low=low, high=high, tombstones=tombstones)
-            if after and after[:HASH_SIZE] >= partition.low:
-                read.after = after
-            reply = (await self._requests.call(Call(table, partition.low, read))).range
+            read = storage_pb2.ReadRange(low=low, high=high, after=after, tombstones=tombstones)
+            reply = (await self._requests.call(Call.to(partition, table, read))).range
             if reply.rows:
-                last = reply.after or _beyond(partition.high, range_.high)
+                continues = partition.high < KeyRange.of_hashes(range_.low, range_.high).high
+                last = reply.rows[-1].key if continues else reply.after
                 return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
         return regions_pb2.RowsReply()
-
-
-def _beyond(partition_high: bytes, high: bytes) -> bytes:
-    """A row key past the partition's end if the range continues in the next partition; otherwise empty."""
-    return b"" if partition_high >= high else partition_high + b"\xff" * HASH_SIZE

@@ -19,6 +19,7 @@ import orjson
 from trizone.cluster import request_feed
 from trizone.cluster.clock import Clock
 from trizone.cluster.random_source import RandomSource
+from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
 JSON = b"application/x-amz-json-1.0"
 TEXT = b"text/plain"
 REPLANS_MAX = 4
+SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of children with each plan
 REQUEST_ID_LENGTH = 52  # as on DynamoDB
 FIRST_NUMBER = 1_000_000_000
 """The first request number. It keeps ids at a fixed length for a long time without padding."""
@@ -258,7 +260,7 @@ class Gateway:
     def _plan_again(self, error: StalePlanError, journey: _RequestHandler) -> None:
         """Plan again with the new catalog, after the table changed during the request."""
         journey.replans += 1
-        if journey.replans > REPLANS_MAX:
+        if journey.replans > (SPLIT_REPLANS_MAX if isinstance(error, PartitionSplitError) else REPLANS_MAX):
             journey.fail(error)
             return
         try:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
+from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
@@ -32,21 +33,51 @@ NodeOperation: TypeAlias = (
     | storage_pb2.ReadRange
 )
 
+_ONE_ITEM: Final = frozenset({storage_pb2.Get, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
+_CHANGE_READS: Final = frozenset({storage_pb2.ReadStream, storage_pb2.ReadChanges, storage_pb2.ReadRegion})
+
+
+def reads_changes(operation: NodeOperation) -> bool:
+    """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""
+    return type(operation) in _CHANGE_READS
+
 
 class Call(msgspec.Struct):
-    """One request to the partition that holds `hash`.
+    """One request to the partition with the id `partition`, or if that is 0, to the one that owns the row key `key`.
+
+    After a split, a call for one item follows its key. Any other ends with `PartitionSplitError`, unless it names its
+    partition and reads changes.
 
     `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
     `request_id` is the HTTP request's, for logs.
     """
 
     table: Table
-    hash: bytes
+    key: bytes
     operation: NodeOperation
     operation_id: int = 0
     any_replica: bool = False
     request_id: str = ""
     leader_until: float = 0.0
+    partition: int = 0
+
+    @classmethod
+    def to(
+        cls,
+        partition: Partition,
+        table: Table,
+        operation: NodeOperation,
+        *,
+        any_replica: bool = False,
+        request_id: str = "",
+    ) -> Call:
+        """A call that no other partition may answer."""
+        return cls(table, partition.low, operation, 0, any_replica, request_id, partition=partition.id)
+
+    @property
+    def follows_key(self) -> bool:
+        """Whether the call is for one item, in whichever partition owns it."""
+        return not self.partition and type(self.operation) in _ONE_ITEM
 
     def prefer_leader(self, until: float) -> None:
         """Send an eventually consistent Query to the leader until this boottime, then to any replica. 0 undoes it."""
@@ -63,3 +94,9 @@ class StalePlanError(ApiError):
 
     def __init__(self) -> None:
         super().__init__("InternalServerError", "The table changed while the request was under way", status=500)
+
+
+class PartitionSplitError(StalePlanError):
+    """The call's partition has split, and `Executor.topology` shows the children. An earlier try of the call may have
+    been executed before the split.
+    """

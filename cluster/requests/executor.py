@@ -16,9 +16,11 @@ from itertools import count
 from typing import Protocol, TypeAlias
 
 from trizone.cluster.clock import Clock
-from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.key_range import Split
+from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, reads_changes
 from trizone.cluster.requests.lane import Lane
 from trizone.cluster.requests.messages import PendingRequest, replies_to_group
+from trizone.cluster.requests.partition_map import PartitionMap
 from trizone.cluster.requests.routing import (
     AwaitCatalog,
     Fail,
@@ -29,7 +31,7 @@ from trizone.cluster.requests.routing import (
     after_break,
     after_refusal,
 )
-from trizone.cluster.topology import Partition, Topology
+from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.cluster.transport import Transport
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
@@ -89,6 +91,7 @@ class Executor:
         self._silence = silence
         self._outstanding_max = outstanding_max
         self._routes = Routes()
+        self._map = PartitionMap()
         self._lanes: dict[int, Lane] = {}
         self._outstanding = 0
         self._paused: list[tuple[float, int, PendingRequest, int]] = []
@@ -104,13 +107,19 @@ class Executor:
         """The number of calls in flight."""
         return self._outstanding
 
+    @property
+    def topology(self) -> Topology:
+        """The view to plan calls by: the catalog with the splits that refusals have reported."""
+        return self._map.over(self._catalog.topology) if self._map.splits else self._catalog.topology
+
     def submit(self, call: Call, done: Done) -> None:
         """Send `call`. `done` gets the reply (never a refusal) or an ApiError once, possibly before this returns."""
         if self._outstanding >= self._outstanding_max or self._closed:
             done(unavailable("The router has too many requests under way; try again"))
             return
+        topology = self.topology if self._map.splits else self._catalog.topology  # saves a call on the hot path
         try:
-            partition = self._catalog.topology.partition_for(call.table.id, call.hash)
+            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
         except LookupError:
             partition = _NOWHERE
         now = self._clock.boottime()
@@ -209,13 +218,17 @@ class Executor:
         """Route the request by the newest partition map and resend it."""
         if request.done is None:
             return
+        call, topology = request.call, self.topology
         try:
-            partition = self._catalog.topology.partition_for(request.call.table.id, request.call.hash)
+            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
         except LookupError:
             self._without_partition(request)
             return
         if partition.id != request.partition.id:
-            node = 0
+            if request.partition is not _NOWHERE and not call.follows_key:
+                self._finish(request, PartitionSplitError())
+                return
+            node = request.epoch = 0
         request.partition = partition
         if 0 < request.call.leader_until <= now:
             request.call.prefer_leader(0)
@@ -223,8 +236,11 @@ class Executor:
         self._send(request, node, now)
 
     def _without_partition(self, request: PendingRequest) -> None:
-        if self._catalog.topology.table(request.call.table.id) is None:
+        call, topology = request.call, self.topology
+        if topology.table(call.table.id) is None:
             self._finish(request, StalePlanError())
+        elif _superseded(topology, call):
+            self._finish(request, PartitionSplitError())
         else:
             self._next(request, AwaitCatalog(0))
 
@@ -252,6 +268,11 @@ class Executor:
         self._finish(request, reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
+        if refusal.HasField("split"):
+            self._map.learn(request.partition.id, Split(refusal.split.cut, refusal.split.left, refusal.split.right))
+        elif refusal.reason == refusal.OUT_OF_RANGE and not request.call.follows_key:
+            self._finish(request, PartitionSplitError())  # it was planned before a split and submitted after it
+            return
         now = self._clock.boottime()
         sent = SentVersions(request.call.table.schema_version, request.epoch, request, request.call.any_replica)
         self._next(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
@@ -345,6 +366,23 @@ class Executor:
                 self._finish(request, _out_of_time())
         for lane in self._lanes.values():
             lane.drop_answered()
+
+
+def _named(topology: Topology, call: Call) -> Partition:
+    """The partition that the call names. Raises LookupError if it is unknown or cannot serve the call any more."""
+    partition = topology.partitions[call.partition]
+    state = partition.state
+    if state is PartitionState.ACTIVE or (state is PartitionState.SEALED and reads_changes(call.operation)):
+        return partition
+    raise LookupError(f"partition {partition.id} is {state.name}")
+
+
+def _superseded(topology: Topology, call: Call) -> bool:
+    """Whether a descendant owns the key of a call that names its partition. Children have higher ids."""
+    try:
+        return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
+    except LookupError:
+        return False
 
 
 def _out_of_time() -> ApiError:

@@ -228,6 +228,8 @@ def after_refusal(
         case _Reason.NO_SUCH_PARTITION:
             routes.absent(partition.id, node, now)
             return AwaitCatalog(0)
+        case _Reason.OUT_OF_RANGE:
+            return _out_of_range(routes, node, refusal, sent)
         case _Reason.SCHEMA_CHANGED:
             if refusal.schema_version > sent.schema_version:
                 return AwaitCatalog(refusal.schema_version)
@@ -255,6 +257,14 @@ def _not_leader(
         return sent.tries.again(hint, news=True)
     routes.learn_epoch(partition.id, refusal.epoch)
     return sent.tries.again(routes.next_node(partition, node, now), news=True)
+
+
+def _out_of_range(routes: Routes, node: int, refusal: common_pb2.Refusal, sent: SentVersions) -> Next:
+    if not refusal.HasField("split"):
+        return AwaitCatalog(0)
+    for child in (refusal.split.left, refusal.split.right):
+        routes.learn(child, refusal.leader_node or node)  # the parent's leader is their first
+    return sent.tries.again(0, news=True)
 
 
 def _stale_epoch(

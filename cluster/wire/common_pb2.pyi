@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Refusal(_message.Message):
-    __slots__ = ("reason", "leader_node", "epoch", "schema_version", "detail")
+    __slots__ = ("reason", "leader_node", "epoch", "schema_version", "detail", "split")
     class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         UNSPECIFIED: _ClassVar[Refusal.Reason]
@@ -21,6 +21,7 @@ class Refusal(_message.Message):
         DISK_FULL: _ClassVar[Refusal.Reason]
         NOT_READY: _ClassVar[Refusal.Reason]
         DEADLINE: _ClassVar[Refusal.Reason]
+        OUT_OF_RANGE: _ClassVar[Refusal.Reason]
     UNSPECIFIED: Refusal.Reason
     NOT_LEADER: Refusal.Reason
     NO_SUCH_PARTITION: Refusal.Reason
@@ -31,17 +32,30 @@ class Refusal(_message.Message):
     DISK_FULL: Refusal.Reason
     NOT_READY: Refusal.Reason
     DEADLINE: Refusal.Reason
+    OUT_OF_RANGE: Refusal.Reason
     REASON_FIELD_NUMBER: _ClassVar[int]
     LEADER_NODE_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
+    SPLIT_FIELD_NUMBER: _ClassVar[int]
     reason: Refusal.Reason
     leader_node: int
     epoch: int
     schema_version: int
     detail: str
-    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ...) -> None: ...
+    split: Split
+    def __init__(self, reason: _Optional[_Union[Refusal.Reason, str]] = ..., leader_node: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., detail: _Optional[str] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
+
+class Split(_message.Message):
+    __slots__ = ("cut", "left", "right")
+    CUT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    RIGHT_FIELD_NUMBER: _ClassVar[int]
+    cut: bytes
+    left: int
+    right: int
+    def __init__(self, cut: _Optional[bytes] = ..., left: _Optional[int] = ..., right: _Optional[int] = ...) -> None: ...
 
 class NodeRecord(_message.Message):
     __slots__ = ("node", "name", "region", "zone", "address", "metrics", "version", "draining", "removed")
@@ -136,13 +150,15 @@ class DropRecord(_message.Message):
     def __init__(self, replica: _Optional[int] = ..., node: _Optional[int] = ..., membership_version: _Optional[int] = ...) -> None: ...
 
 class PartitionRecord(_message.Message):
-    __slots__ = ("partition", "table", "low", "high", "replicas", "membership_version", "preferred_leader", "state", "version", "leaving", "dropping", "change", "founders")
+    __slots__ = ("partition", "table", "low", "high", "replicas", "membership_version", "preferred_leader", "state", "version", "leaving", "dropping", "change", "founders", "low_key", "high_key", "parent", "children")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ACTIVE: _ClassVar[PartitionRecord.State]
         DROPPED: _ClassVar[PartitionRecord.State]
+        SEALED: _ClassVar[PartitionRecord.State]
     ACTIVE: PartitionRecord.State
     DROPPED: PartitionRecord.State
+    SEALED: PartitionRecord.State
     class Change(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[PartitionRecord.Change]
@@ -168,6 +184,10 @@ class PartitionRecord(_message.Message):
     DROPPING_FIELD_NUMBER: _ClassVar[int]
     CHANGE_FIELD_NUMBER: _ClassVar[int]
     FOUNDERS_FIELD_NUMBER: _ClassVar[int]
+    LOW_KEY_FIELD_NUMBER: _ClassVar[int]
+    HIGH_KEY_FIELD_NUMBER: _ClassVar[int]
+    PARENT_FIELD_NUMBER: _ClassVar[int]
+    CHILDREN_FIELD_NUMBER: _ClassVar[int]
     partition: int
     table: int
     low: bytes
@@ -181,7 +201,11 @@ class PartitionRecord(_message.Message):
     dropping: _containers.RepeatedCompositeFieldContainer[DropRecord]
     change: PartitionRecord.Change
     founders: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ...) -> None: ...
+    low_key: bytes
+    high_key: bytes
+    parent: int
+    children: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ..., low_key: _Optional[bytes] = ..., high_key: _Optional[bytes] = ..., parent: _Optional[int] = ..., children: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CatalogUpdate(_message.Message):
     __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones", "records", "removed_records")

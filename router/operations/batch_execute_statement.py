@@ -10,7 +10,7 @@ import orjson
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, write_units
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
-from trizone.dynamo.keys import HASH_SIZE, row_key
+from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump
 from trizone.router.consumed import consumed, units_by_index
@@ -133,7 +133,7 @@ def _get(member: _Member, select: Select, table: Table, context: RequestContext)
         raise validation(_NO_KEY)
     row = row_key(table.keys, table.attribute_types, key)
     get = storage_pb2.Get(key=row, consistent=member.consistent, projection=projection_of(select))
-    return Call(table, row[:HASH_SIZE], get, 0, not member.consistent, context.request_id)
+    return Call(table, row, get, 0, not member.consistent, context.request_id)
 
 
 def _check_distinct(members: list[_Member]) -> None:

@@ -13,7 +13,7 @@ from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import check_together, compile_request
-from trizone.dynamo.keys import HASH_SIZE, row_key, validate_key
+from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.consumed import body_of, consumed
@@ -98,7 +98,7 @@ def _calls(table: Table, part: _Wanted, context: RequestContext) -> list[Call]:
     return [
         Call(
             table,
-            row[:HASH_SIZE],
+            row,
             storage_pb2.Get(key=row, consistent=consistent, projection=projection),
             0,
             not consistent,

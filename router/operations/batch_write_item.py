@@ -16,7 +16,7 @@ from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
-from trizone.dynamo.keys import HASH_SIZE, key_of, row_key, validate_index_keys, validate_key
+from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.consumed import body_of, collection, consumed, units_by_index
@@ -76,7 +76,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         seen: set[tuple[int, bytes]] = set()
         for name, table in tables.items():
             places += _places(table, writes[name], len(places), seen)
-        groups = _grouped(places, context.catalog.topology)
+        groups = _grouped(places, context.executor.topology)
 
         async def run() -> bytes:
             results = await context.executor.call_all([_call(group, context) for group in groups])
@@ -164,7 +164,7 @@ def _call(group: list[_WriteTarget], context: RequestContext) -> Call:
         operation = storage_pb2.Delete(key=first.row)
     return Call(
         first.table,
-        first.row[:HASH_SIZE],
+        first.row,
         operation,
         context.operation_id(first.index),
         request_id=context.request_id,

@@ -8,7 +8,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
-from trizone.dynamo.keys import HASH_SIZE, row_key, validate_key
+from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.context import RequestContext
@@ -40,7 +40,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             condition=wire_condition(compiled, body),
             return_old=body.get("ReturnValues") == "ALL_OLD",
         )
-        call = Call(table, row[:HASH_SIZE], delete, context.operation_id(), request_id=context.request_id)
+        call = Call(table, row, delete, context.operation_id(), request_id=context.request_id)
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

@@ -9,6 +9,8 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.requests.call import PartitionSplitError
+from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -50,8 +52,7 @@ async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[
     """Items, their size in DynamoDB's bytes, and what each local index holds, by name; over all partitions."""
     if table.status in ("CREATING", "DELETING"):
         return 0, 0, {}
-    partitions = context.catalog.topology.partitions_of(table.id)
-    replies = await asyncio.gather(*(_statistics(table, partition, context) for partition in partitions))
+    replies = await fan_out(context.executor, table.id, lambda partition: _statistics(table, partition, context))
     local_indexes = {
         index.name: _sum([reply.local_indexes[number] for reply in replies if reply.local_indexes])
         for number, index in enumerate(table.local_indexes)
@@ -75,12 +76,14 @@ async def index_counts(table: Table, context: RequestContext) -> dict[str, Count
 async def _statistics(table: Table, partition: Partition, context: RequestContext) -> storage_pb2.StatisticsReply:
     """A partition's counts: its leader's, or any replica's when the leader is silent."""
     for any_replica in (False, True):
-        call = Call(
-            table, partition.low, storage_pb2.Statistics(), any_replica=any_replica, request_id=context.request_id
+        call = Call.to(
+            partition, table, storage_pb2.Statistics(), any_replica=any_replica, request_id=context.request_id
         )
         try:
             async with asyncio.timeout(STATISTICS_SECONDS):
                 return (await context.executor.call(call)).statistics
+        except PartitionSplitError:
+            raise
         except (ApiError, TimeoutError) as error:
             _log.info("no statistics of partition %d: %s", partition.id, error or "no answer in time")
     return storage_pb2.StatisticsReply()

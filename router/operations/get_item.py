@@ -9,7 +9,7 @@ from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
-from trizone.dynamo.keys import HASH_SIZE, row_key, validate_key
+from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.consumed import body_of, consumed_member
@@ -34,7 +34,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         row = row_key(table.keys, table.attribute_types, key)
         get = storage_pb2.Get()
         get.key, get.consistent, get.projection = row, consistent, compiled.encoded_projection
-        call = Call(table, row[:HASH_SIZE], get, 0, not consistent, context.request_id)
+        call = Call(table, row, get, 0, not consistent, context.request_id)
         return Single(call, lambda reply: _body(reply, body, table))
 
     return with_table(context, body["TableName"], for_table)

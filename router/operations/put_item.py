@@ -10,7 +10,7 @@ from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
-from trizone.dynamo.keys import HASH_SIZE, row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump
 from trizone.router.context import RequestContext
@@ -49,7 +49,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             condition=wire_condition(compiled, body),
             return_old=body.get("ReturnValues") == "ALL_OLD",
         )
-        call = Call(table, key[:HASH_SIZE], put, context.operation_id(), request_id=context.request_id)
+        call = Call(table, key, put, context.operation_id(), request_id=context.request_id)
         return Single(call, lambda reply: write_body(reply, body, table, item))
 
     return with_table(context, body["TableName"], for_table)

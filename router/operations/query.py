@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
 from trizone.dynamo.expressions.request import compile_request
-from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure
 from trizone.router.operations.selection import check_select, wire_query
 from trizone.router.operations.tables import with_table
-from trizone.router.plan import Call, Plan, Single
-from trizone.router.reads.key_range import KeyRange
+from trizone.router.plan import Plan, Single, Work
 from trizone.router.reads.pages import PAGE_BYTES_MAX, Page, canonical_start_key
+from trizone.router.reads.query_range import QueryRange
+from trizone.router.reads.range_reader import first_partition, query_call, read_range
 from trizone.router.reads.read_target import ReadTarget, find_target
 
 
@@ -47,24 +48,36 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         target.complete(query)
         query.reverse = not body.get("ScanIndexForward", True)
         in_table = target.index is None
-        keys = KeyRange(start, end, query.reverse, in_table, in_table and not table.keys.range)
+        keys = QueryRange(start, end, query.reverse, in_table, in_table and not table.keys.range)
         query.limit = body.get("Limit", 0)
         query.max_bytes = PAGE_BYTES_MAX
         if after:
             keys.check_start(after)
             query.after = after
-        call = Call(target.rows, start[:HASH_SIZE], query, 0, not query.consistent, context.request_id)
-        return Single(call, lambda reply: _body(reply, body, target, keys))
+        partition = first_partition(context.executor.topology, target.rows, start, end, b"", reverse=False)
+        if end > partition.high:
+            return Work(partial(_across_partitions, context, query, body, target, keys))
+        return Single(
+            query_call(context, target.rows, query, partition), lambda reply: _body(reply, body, target, keys)
+        )
 
     return with_table(context, body["TableName"], for_table)
 
 
-def _body(reply: storage_pb2.Reply, body: dict[str, Any], target: ReadTarget, keys: KeyRange) -> bytes:
+def _body(reply: storage_pb2.Reply, body: dict[str, Any], target: ReadTarget, keys: QueryRange) -> bytes:
     if reply.HasField("failure"):
         raise failure(reply)
-    found = reply.query
-    if found.last_key and keys.ends_at(found.last_key):
-        found.last_key_attributes = b""
     page = Page(0)
-    page.add(found)
+    page.add(reply.query)
+    page.end_in(keys)
+    return page.body(body, target)
+
+
+async def _across_partitions(
+    context: RequestContext, query: storage_pb2.Query, body: dict[str, Any], target: ReadTarget, keys: QueryRange
+) -> bytes:
+    """Answer for an item collection that a split has cut."""
+    page = Page(query.limit)
+    await read_range(context, target.rows, query, page)
+    page.end_in(keys)
     return page.body(body, target)

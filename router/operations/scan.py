@@ -4,26 +4,23 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.cluster.wire import storage_pb2
+from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
-from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
-from trizone.router.operations.replies import failure
 from trizone.router.operations.selection import check_select, wire_query
 from trizone.router.operations.tables import with_table
-from trizone.router.plan import Call, Plan, StalePlanError, Work
+from trizone.router.plan import Plan, Work
 from trizone.router.reads.pages import (
     Page,
-    after_hash,
     canonical_start_key,
     check_start_in_segment,
-    end_of_hash,
     segment_hashes,
     segment_of,
 )
+from trizone.router.reads.range_reader import read_range
 from trizone.router.reads.read_target import find_target
 
 
@@ -36,59 +33,24 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     except ApiError as error:
         raise in_current_wording(error) from None
     check_select(body)
-    template = wire_query(compiled, body)
+    query = wire_query(compiled, body)
 
     def for_table(table: Table) -> Plan:
         target = find_target(table, body, compiled, context.catalog.topology)
         check_key_paths(compiled, table)
-        target.complete(template)
-        after = b""
+        target.complete(query)
         if start_key is not None:
-            after = target.start_row(start_key, scan=True)
-            check_start_in_segment(after, segment, total)
+            query.after = target.start_row(start_key, scan=True)
+            check_start_in_segment(query.after, segment, total)
         target.check_selection(body, compiled)
-        low, high = segment_hashes(segment, total)
+        keys = KeyRange.of_hashes(*segment_hashes(segment, total))
+        query.start, query.end = keys.low, keys.high
 
         async def run() -> bytes:
-            page = await read_page(context, target.rows, template, Page(body.get("Limit", 0)), low, high, after)
+            page = Page(body.get("Limit", 0))
+            await read_range(context, target.rows, query, page)
             return page.body(body, target)
 
         return Work(run)
 
     return with_table(context, body["TableName"], for_table)
-
-
-async def read_page(
-    context: RequestContext,
-    table: Table,
-    template: storage_pb2.Query,
-    page: Page,
-    low: bytes,
-    high: bytes,
-    after: bytes,
-) -> Page:
-    """Read on from partition to partition, in the order of hashes, until the page is full or the range ends.
-
-    `table` has the rows: an index's own where one is read. Raises ApiError.
-    """
-    position = after[:HASH_SIZE] or low
-    while True:
-        try:
-            partition = context.catalog.topology.partition_for(table.id, position)
-        except LookupError:
-            raise StalePlanError from None
-        query = storage_pb2.Query(
-            start=max(partition.low, low),
-            end=end_of_hash(min(partition.high, high)),
-            after=after,
-            limit=page.limit_left,
-            max_bytes=page.bytes_left,
-        )
-        query.MergeFrom(template)
-        call = Call(table, position, query, 0, not query.consistent, context.request_id)
-        reply = await context.executor.call(call)
-        if reply.HasField("failure"):
-            raise failure(reply)
-        if page.add(reply.query) or partition.high >= high:
-            return page
-        position, after = after_hash(partition.high), b""

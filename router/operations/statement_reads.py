@@ -4,24 +4,23 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from math import ceil
 from typing import Any
 
 import orjson
 
+from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
+from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled, Template
 from trizone.dynamo.indexes import projected_names
-from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.consumed import body_of, consumed_member
 from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure
-from trizone.router.operations.scan import read_page
 from trizone.router.partiql import columns
 from trizone.router.partiql.next_token import Position, decode_token, encode_token, fingerprint
 from trizone.router.partiql.planning import ReadPlan, key_values, plan_select
@@ -29,8 +28,9 @@ from trizone.router.partiql.schema_checks import check_key_types, check_select
 from trizone.router.partiql.spans import Span, Spans
 from trizone.router.partiql.statements import Select
 from trizone.router.plan import Call, Plan, Single, Work
-from trizone.router.reads.key_range import KeyRange
-from trizone.router.reads.pages import Page, segment_hashes
+from trizone.router.reads.pages import Page
+from trizone.router.reads.query_range import QueryRange
+from trizone.router.reads.range_reader import read_range
 from trizone.router.reads.read_target import ReadTarget, read_target
 
 NARROWING_WORK_MAX = 5_000
@@ -136,17 +136,16 @@ def _check_held(select: Select, reading: ReadPlan, target: ReadTarget) -> None:
 async def _read_pages(read: _Read, page: Page, context: RequestContext) -> tuple[Page, int]:
     """The page, and the number of the range that it ends in; `len(ranges)` for the end of all."""
     if not read.reading.ranges:
-        low, high = segment_hashes(0, 1)
         after = b"" if read.start.key is None else read.target.start_row(read.start.key)
-        await read_page(context, read.target.rows, read.template, page, low, high, after)
+        await read_range(context, read.target.rows, _query(read, ALL_KEYS.low, ALL_KEYS.high, after), page)
         return page, 0
     for number in range(read.start.number, len(read.reading.ranges)):
-        if await _read_range(read, number, page, context):
+        if await _read_partition_key(read, number, page, context):
             return page, number if page.last_key_attributes else number + 1
     return page, len(read.reading.ranges)
 
 
-async def _read_range(read: _Read, number: int, page: Page, context: RequestContext) -> bool:
+async def _read_partition_key(read: _Read, number: int, page: Page, context: RequestContext) -> bool:
     """Add the rows of one partition key to the page. True if the page is full."""
     key_condition, after = read.reading.ranges[number], b""
     spans = _spans(read, key_condition)
@@ -154,19 +153,16 @@ async def _read_range(read: _Read, number: int, page: Page, context: RequestCont
         after = _row_within(read, *_bounds(read, key_condition))
         spans = [span for span in spans if _reaches_beyond(span, after)]
     for span in spans:
-        reply = await context.executor.call(_call(read, span, after, page, context))
-        if reply.HasField("failure"):
-            raise failure(reply)
-        found = reply.query
-        if span is spans[-1] and found.last_key and span.ends_at(found.last_key):
-            found.last_key_attributes = b""
-        found.size = max(1, ceil(found.size / READ_UNIT_SIZE)) * READ_UNIT_SIZE  # each read is charged by itself
-        if page.add(found):
+        full = await read_range(context, read.target.rows, _query(read, span.start, span.end, after), page)
+        page.round_up()
+        if span is spans[-1]:
+            page.end_in(span)
+        if full:
             return True
     return False
 
 
-def _spans(read: _Read, key_condition: tree.Condition) -> list[KeyRange]:
+def _spans(read: _Read, key_condition: tree.Condition) -> list[QueryRange]:
     """The parts of a range that can match the filter, in the order of reading."""
     reading, keys, in_table = read.reading, read.target.keys, read.target.index is None
     narrowing = reading.filter if len(reading.ranges) * len(read.values) <= NARROWING_WORK_MAX else None
@@ -174,12 +170,12 @@ def _spans(read: _Read, key_condition: tree.Condition) -> list[KeyRange]:
     if len(spans) * len(reading.ranges) > READS_MAX:
         spans = [(spans[0][0], spans[-1][1])]
     return [
-        KeyRange(start, end, reading.reverse, in_table, in_table and not keys.range)
+        QueryRange(start, end, reading.reverse, in_table, in_table and not keys.range)
         for start, end in sorted(spans, reverse=reading.reverse)
     ]
 
 
-def _reaches_beyond(span: KeyRange, row: bytes) -> bool:
+def _reaches_beyond(span: QueryRange, row: bytes) -> bool:
     return span.start < row if span.reverse else next_key(row) < span.end
 
 
@@ -188,12 +184,10 @@ def _bounds(read: _Read, key_condition: tree.Condition) -> Span:
     return read.target.bounds(Compiled(Template(key_condition=key_condition), read.values))
 
 
-def _call(read: _Read, span: KeyRange, after: bytes, page: Page, context: RequestContext) -> Call:
-    query = storage_pb2.Query(start=span.start, end=span.end, limit=page.limit_left, max_bytes=page.bytes_left)
+def _query(read: _Read, start: bytes, end: bytes, after: bytes) -> storage_pb2.Query:
+    query = storage_pb2.Query(start=start, end=end, after=after if start <= after < end else b"")
     query.MergeFrom(read.template)
-    if span.start <= after < span.end:
-        query.after = after
-    return Call(read.target.rows, span.start[:HASH_SIZE], query, 0, not query.consistent, context.request_id)
+    return query
 
 
 def _row_within(read: _Read, start: bytes, end: bytes) -> bytes:
@@ -235,7 +229,7 @@ def _get(read: _Read, body: dict[str, Any], context: RequestContext) -> Plan:
             consumed_member(table, read_units(reply.item.size, consistent), body.get("ReturnConsumedCapacity")),
         )
 
-    return Single(Call(table, row[:HASH_SIZE], get, 0, not consistent, context.request_id), answer)
+    return Single(Call(table, row, get, 0, not consistent, context.request_id), answer)
 
 
 def projection_of(select: Select) -> bytes:

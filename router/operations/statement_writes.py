@@ -15,7 +15,7 @@ from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.key_rules import check_update_keys
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
-from trizone.dynamo.keys import HASH_SIZE, key_of, row_key, validate_index_keys, validate_item_key, validate_key
+from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, dump
 from trizone.router.consumed import body_of, consumed_member, units_by_index
@@ -46,7 +46,7 @@ class StatementWrite:
         """The write on its own; `index` is its number in a batch."""
         assert not isinstance(self.operation, storage_pb2.Check)
         operation_id = context.operation_id(index)
-        return Call(self.table, self.row[:HASH_SIZE], self.operation, operation_id, request_id=context.request_id)
+        return Call(self.table, self.row, self.operation, operation_id, request_id=context.request_id)
 
     def error(self, error: ApiError) -> ApiError:
         """The error in PartiQL's terms: an INSERT's failed condition means a duplicate item."""

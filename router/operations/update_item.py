@@ -8,7 +8,7 @@ from trizone.dynamo.errors import ApiError, in_envelope
 from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
-from trizone.dynamo.keys import HASH_SIZE, row_key, validate_key
+from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.context import RequestContext
@@ -39,7 +39,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 raise update_too_large()
         row = row_key(table.keys, table.attribute_types, key)
         update = wire_update(row, key, compiled, body)
-        call = Call(table, row[:HASH_SIZE], update, context.operation_id(), request_id=context.request_id)
+        call = Call(table, row, update, context.operation_id(), request_id=context.request_id)
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

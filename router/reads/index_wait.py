@@ -64,7 +64,8 @@ class _Writes:
     count: int = 0
     fresh_until: float = 0.0
     last: dict[bytes, int] = field(default_factory=dict)
-    """The number of each partition's last write, by the partition's lowest hash."""
+    """The number of each partition's last write, by the partition's lowest key. After a split that key leads to the
+    left child, which waits for all of its parent's writes."""
     indexes: dict[int, _Index] = field(default_factory=dict)
 
 
@@ -108,7 +109,7 @@ class IndexWaitingExecutor(Executor):
         if not isinstance(result, ApiError):
             now, table = self._clock.boottime(), call.table.id
             try:
-                partition = self._catalog.topology.partition_for(table, call.hash)
+                partition = self.topology.partition_for(table, call.key)
             except LookupError:
                 pass  # the table was deleted
             else:

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import ceil
 from typing import Any
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.errors import ApiError, validation
-from trizone.dynamo.keys import HASH_SIZE, prefix_end
+from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.values import Item, canonical_item
 from trizone.router.consumed import consumed_member
+from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.read_target import INVALID_START, ReadTarget
 
 PAGE_BYTES_MAX = 1 << 20
 """DynamoDB's bytes of all rows evaluated for one answer: the row that exceeds 1 MB is the last."""
 
 HASHES = 1 << 8 * HASH_SIZE
-LAST_HASH = b"\xff" * HASH_SIZE
 
 
 class Page:
@@ -27,8 +28,10 @@ class Page:
         "_count",
         "_fetched_units",
         "_items",
+        "_last_key",
         "_last_key_attributes",
         "_limited",
+        "_rounded_size",
         "_scanned_count",
         "_size",
         "bytes_left",
@@ -44,7 +47,8 @@ class Page:
         self._scanned_count = 0
         self._size = 0
         self._fetched_units = 0
-        self._last_key_attributes = b""
+        self._rounded_size = 0
+        self._last_key = self._last_key_attributes = b""
 
     def add(self, reply: storage_pb2.QueryReply) -> bool:
         """Add a partition's rows. Returns True if the page is full."""
@@ -56,12 +60,23 @@ class Page:
         self._fetched_units += reply.fetched_units
         read = self._size + self._fetched_units * READ_UNIT_SIZE
         self.bytes_left = max(1, PAGE_BYTES_MAX - read)  # the next partition gives at least one row
-        self._last_key_attributes = reply.last_key_attributes
+        self._last_key, self._last_key_attributes = reply.last_key, reply.last_key_attributes
         if self._limited:
             self.limit_left -= reply.scanned_count
             if self.limit_left <= 0:
                 return True
-        return bool(reply.last_key)
+        return bool(self._last_key)
+
+    def end_in(self, keys: QueryRange) -> None:
+        """Omit the last key if no row of the range can follow it."""
+        if self._last_key and keys.ends_at(self._last_key):
+            self._last_key_attributes = b""
+
+    def round_up(self) -> None:
+        """Charge the rows since the last call as a read of their own: whole units, and at least one."""
+        self._rounded_size += max(1, ceil((self._size - self._rounded_size) / READ_UNIT_SIZE)) * READ_UNIT_SIZE
+        self.bytes_left = max(1, self.bytes_left - (self._rounded_size - self._size))
+        self._size = self._rounded_size
 
     @property
     def items(self) -> list[bytes]:
@@ -152,13 +167,3 @@ def check_start_in_segment(row: bytes, segment: int, total: int) -> None:
             "The provided starting key is invalid: Invalid ExclusiveStartKey. Please use ExclusiveStartKey "
             f"with correct Segment. TotalSegments: {total} Segment: {segment}"
         )
-
-
-def after_hash(hash_: bytes) -> bytes:
-    """The hash that follows; `hash_` is not the last one."""
-    return (int.from_bytes(hash_, "big") + 1).to_bytes(HASH_SIZE, "big")
-
-
-def end_of_hash(hash_: bytes) -> bytes:
-    """The row key above all rows of this and lower hashes."""
-    return prefix_end(hash_)

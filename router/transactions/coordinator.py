@@ -16,7 +16,7 @@ from hashlib import blake2b
 
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
-from trizone.cluster.requests.call import Call, NodeOperation
+from trizone.cluster.requests.call import Call, NodeOperation, PartitionSplitError
 from trizone.cluster.settlement import finish
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progress, unavailable
@@ -75,26 +75,34 @@ class Coordinator:
 
     async def run(self) -> Done | Replayed:
         """Run the transaction. Raises ApiError: `TransactionCanceledException`, or a retryable error."""
-        parts = parts_of(self._members, self._context.catalog.topology)
-        if len(parts) == 1:
-            return await (self._with_claim if self._identity.token else self._at_once)(parts[0])
+        parts = parts_of(self._members, self._executor.topology)
+        return await (self._with_claim if len(parts) == 1 and self._identity.token else self._execute)(parts)
+
+    async def _execute(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed:
+        """Make attempts until one has an outcome. A split may turn one part into several."""
         while self._superseded < ATTEMPTS_MAX:
-            outcome = await self._attempt(parts)
+            try:
+                outcome = await (self._at_once(parts[0]) if len(parts) == 1 else self._attempt(parts))
+            except PartitionSplitError:
+                if not self._may_decide():
+                    raise
+                parts = parts_of(self._members, self._executor.topology)
+                continue
             if outcome is not None:
                 return outcome
         raise unavailable("The transaction was cancelled again and again while its partitions did not answer")
 
     # --- one partition ---
 
-    async def _with_claim(self, part: Part[TransactionAction]) -> Done | Replayed:
+    async def _with_claim(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed:
         """The ledger refuses other requests with this token; the partition recognizes a repetition of this one."""
         table = await self._ledger_if_available()
         if table is None:
-            return await self._at_once(part)
+            return await self._execute(parts)
         if (replayed := await self._claim(table)) is not None:
             return replayed
         try:
-            return await self._at_once(part)
+            return await self._execute(parts)
         except ApiError as error:
             if error.type in _NOT_DONE:
                 await self._release(table)
@@ -137,7 +145,7 @@ class Coordinator:
         return result
 
     def _call(self, part: Part[TransactionAction], operation: NodeOperation, operation_id: int) -> Call:
-        return Call(part.table, part.hash, operation, operation_id, request_id=self._context.request_id)
+        return Call(part.table, part.key, operation, operation_id, request_id=self._context.request_id)
 
     # --- two phases ---
 
@@ -201,7 +209,7 @@ class Coordinator:
         until = self._context.clock.boottime() + FINISH_SECONDS_MAX
         while True:
             try:
-                await finish(self._executor, self._context.catalog.topology, attempt, items, commit=True)
+                await finish(self._executor, attempt, items, commit=True)
             except ApiError:
                 if self._context.clock.boottime() > until:
                     raise
@@ -213,10 +221,9 @@ class Coordinator:
         """Release the marks, so that the client's retry does not conflict with them. A slow part is left to transaction
         recovery.
         """
-        topology = self._context.catalog.topology
         with contextlib.suppress(ApiError, TimeoutError):
             async with asyncio.timeout(FREE_SECONDS):
-                await finish(self._executor, topology, attempt, self._items, commit=False)
+                await finish(self._executor, attempt, self._items, commit=False)
 
     # --- attempts of others ---
 

@@ -19,7 +19,7 @@ async def read_together(context: RequestContext, reads: Sequence[Read]) -> list[
     """A consistent snapshot of the items, in order. Raises ApiError: `TransactionCanceledException` for conflicts, or a
     retryable error.
     """
-    parts = parts_of(reads, context.catalog.topology)
+    parts = parts_of(reads, context.executor.topology)
     first = await _look(context, parts, versions_only=False)
     second = await _look(context, parts, versions_only=True) if len(parts) > 1 else []
     items = judge_reads(parts, first, second)
@@ -45,4 +45,4 @@ def _call(context: RequestContext, part: Part[Read], versions_only: bool) -> Cal
         for read in part.members
     ]
     operation = storage_pb2.TransactGet(gets=gets, versions_only=versions_only)
-    return Call(part.table, part.hash, operation, request_id=context.request_id)
+    return Call(part.table, part.key, operation, request_id=context.request_id)

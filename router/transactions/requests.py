@@ -15,7 +15,6 @@ from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_canceled, transaction_conflict, unavailable
-from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, load
 
@@ -81,9 +80,9 @@ class Part(Generic[M]):
     members: tuple[M, ...]
 
     @property
-    def hash(self) -> bytes:
-        """The hash that routes the part to its partition."""
-        return self.members[0].row[:HASH_SIZE]
+    def key(self) -> bytes:
+        """The row key that routes the part to its partition."""
+        return self.members[0].row
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +111,7 @@ Judged: TypeAlias = Done | Replayed | InProgress | ApiError
 def partition_id(topology: Topology, table: int, row: bytes) -> int:
     """The id of the partition that holds a row; 0 if unknown, which the executor handles when it routes the call."""
     try:
-        return topology.partition_for(table, row[:HASH_SIZE]).id
+        return topology.partition_for(table, row).id
     except LookupError:
         return 0
 

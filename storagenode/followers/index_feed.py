@@ -23,7 +23,6 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import Change
 from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.indexes import IndexEntry, IndexProjection
-from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import Item, load
 
@@ -189,7 +188,7 @@ class IndexFeed:
         self._add(FedRow(entry.key, codec.encode(entry.key, entry.body, header), position, since_ms), route)
 
     def _add(self, row: FedRow, route: Callable[[bytes], int]) -> None:
-        destination = self._destinations.setdefault(route(row.key[:HASH_SIZE]), _Destination())
+        destination = self._destinations.setdefault(route(row.key), _Destination())
         older = destination.waiting.pop(row.key, None)  # so that the order stays that of positions
         destination.waiting[row.key] = row if older is None else row.instead_of(older)
         self._count(row, 1)

@@ -24,7 +24,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.change import ChangeRow, Touch, decode_change
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.storagenode.followers.index_feed import FedBatch, FedRow, IndexFeed, images_of
 from trizone.storagenode.followers.index_waits import IndexWaits
@@ -297,7 +297,7 @@ class Propagation:
         write = storage_pb2.IndexWrite(
             source=hosted.partition_id, position=batch.position, rows=[_wire_row(row) for row in batch.rows]
         )
-        call = Call(table, batch.rows[0].key[:HASH_SIZE], write)
+        call = Call(table, batch.rows[0].key, write)
         self._requests.submit(call, partial(self._answered, hosted, source, feed, batch))
 
     def _answered(

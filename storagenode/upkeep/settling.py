@@ -153,7 +153,7 @@ class Settling:
 
     async def _settle(self, transaction: bytes, attempt: bytes, items: list[ItemLocation]) -> None:
         committed = await settle(self._requests, self._host.topology, transaction, attempt, self._now_ms())
-        await finish(self._requests, self._host.topology, attempt, items, commit=committed)
+        await finish(self._requests, attempt, items, commit=committed)
         _log.info("marks of a transaction that was left are %s", "committed" if committed else "cancelled")
 
     # --- rows of the ledger ---
@@ -190,7 +190,7 @@ class Settling:
         """Delete an expired row, once no partition holds marks of what it committed. False: the next walk retries."""
         try:
             if row.attempt:
-                await finish(self._requests, self._host.topology, row.attempt, row.items, commit=True)
+                await finish(self._requests, row.attempt, row.items, commit=True)
             await self._requests.call(ledger_call(self._ledger(), ledger.forget(row)))
         except ApiError as error:
             _log.debug("an expired row of the ledger stays for now: %s", error)

@@ -251,7 +251,7 @@ class World:
     def _arrive(self, message: Message) -> None:
         operation = message.call.operation
         assert isinstance(operation, storage_pb2.IndexWrite)
-        leader = self.indexes[TOPOLOGY.partition_for(ROWS, message.call.hash).id]
+        leader = self.indexes[TOPOLOGY.partition_for(ROWS, message.call.key).id]
         request = storage_pb2.Request(index_write=operation)
         done = storage_pb2.Reply(write=storage_pb2.WriteReply())
         leader.decide(request, lambda: message.answer(done))

@@ -76,6 +76,8 @@ PURE = (
     "cluster/access.py",
     "cluster/ids.py",
     "cluster/topology.py",
+    "cluster/key_range.py",
+    "cluster/requests/partition_map.py",
     "cluster/ledger.py",
     "cluster/settlement.py",
     "cluster/convert.py",

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import chain
 
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.requests.messages import requests_of
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
@@ -46,9 +47,16 @@ def table(name: str = "t", *, id_: int = 7, schema_version: int = 1, **members: 
 def partition(
     id_: int, low: bytes, high: bytes, *, table_id: int = 7, nodes: tuple[int, ...] = (1, 2, 3), preferred: int = 0
 ) -> Partition:
-    """A partition whose replica on node n has the id 10·id_ + n; `preferred` is a node."""
+    """The hashes `low`..`high`. The replica on node n has the id 10·id_ + n; `preferred` is a node."""
     replicas = tuple(ReplicaPlace(10 * id_ + node, node, f"z{node}") for node in nodes)
-    return Partition(id_, table_id, low, high, replicas, preferred_leader=10 * id_ + preferred if preferred else 0)
+    return Partition(
+        id_,
+        table_id,
+        low,
+        KeyRange.of_hashes(low, high).high,
+        replicas,
+        preferred_leader=10 * id_ + preferred if preferred else 0,
+    )
 
 
 def topology(

@@ -81,6 +81,7 @@ class PlanExecutor:
 
     def __init__(self, node: Node) -> None:
         self.node = node
+        self.topology = PlanCatalog().topology
         self.calls: list[Call] = []
 
     async def call(self, call: Call) -> storage_pb2.Reply:

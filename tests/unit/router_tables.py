@@ -116,6 +116,7 @@ def context(catalog: Catalog, executor: Executor | None = None) -> RequestContex
     """A request's context."""
     members: dict[str, Any] = dict.fromkeys(("request_id", "operation", "account", "invocation_id"), "")
     members |= {"catalog": catalog, "executor": executor or Executor()}
+    members["executor"].topology = catalog.topology
     return RequestContext(body_crc=0, clock=ManualClock(), random=SeededRandom(1), **members)
 
 

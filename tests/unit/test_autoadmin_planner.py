@@ -50,7 +50,9 @@ def test_every_partition_has_three_voters_in_three_zones_and_loads_are_even(
         assert all(catalog.topology.nodes[place.node].zone == place.zone for place in partition.replicas)
         assert partition.replica(partition.preferred_leader) is not None
     for table, partitions in enumerate(tables, start=1):
-        ranges = [(partition.low, partition.high) for partition in catalog.topology.partitions_of(table)]
+        ranges = [
+            (partition.keys.first_hash, partition.keys.last_hash) for partition in catalog.topology.partitions_of(table)
+        ]
         assert ranges == split_hashes(partitions)
     loads = _replicas_by_node(catalog)
     by_zone = [[loads[node.id] for node in catalog.topology.nodes.values() if node.zone == zone] for zone in "abc"]

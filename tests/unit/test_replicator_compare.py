@@ -78,7 +78,7 @@ class Region:
         }
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        leader = self.leader(call.hash)
+        leader = self.leader(call.key)
         match call.operation:
             case storage_pb2.Digest() as digest:
                 return storage_pb2.Reply(digest=reads.digest_of(leader.store, self.table, digest))

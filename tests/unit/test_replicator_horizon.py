@@ -48,7 +48,7 @@ class World:
         return [self.table]
 
     async def call(self, call: Call) -> storage_pb2.Reply:
-        partition = self.topology.partition_for(call.table.id, call.hash).id
+        partition = self.topology.partition_for(call.table.id, call.key).id
         if isinstance(call.operation, storage_pb2.DropTombstones):
             if partition == 1:
                 self.dropped.append((call.operation.stamp, call.operation.orphans))

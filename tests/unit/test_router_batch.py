@@ -70,7 +70,7 @@ async def test_items_of_several_tables() -> None:
     body = get(hash=keys("a", "b"), composite=[{"pk": {"S": "a"}, "sk": {"S": "b"}}])
     found, calls = await answer(batch_get_item.plan, body, node)
     assert found == {"Responses": {"hash": keys("a", "a"), "composite": []}, "UnprocessedKeys": {}}
-    assert [call.hash for call in calls] == [partition_hash("S", name) for name in ("a", "b", "a")]
+    assert [call.key[:16] for call in calls] == [partition_hash("S", name) for name in ("a", "b", "a")]
     assert all(call.any_replica for call in calls)
 
 

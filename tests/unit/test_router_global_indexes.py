@@ -138,9 +138,9 @@ def empty(_: Call) -> storage_pb2.Reply:
 async def test_a_query_goes_to_the_table_of_the_index() -> None:
     _, (call,) = await answer(query.plan, asked("g = :g"), empty)
     assert (call.table, call.any_replica) == (INDEX_ROWS[0], True)
-    assert call.hash == partition_hash("N", "1")
+    assert call.key == partition_hash("N", "1")
     assert isinstance(call.operation, storage_pb2.Query)
-    assert call.operation.start == call.hash
+    assert call.operation.start == call.key
 
 
 async def test_several_hash_attributes_and_ranges_from_left_to_right() -> None:
@@ -149,7 +149,7 @@ async def test_several_hash_attributes_and_ranges_from_left_to_right() -> None:
     _, (call,) = await answer(query.plan, asked(condition, "wide", values=values), empty)
     assert call.table == INDEX_ROWS[1]
     hashed = index_partition_hash(call.table.keys, {"g": {"N": "1"}, "l": {"S": "x"}})
-    assert call.hash == hashed
+    assert call.key.startswith(hashed)
     assert isinstance(call.operation, storage_pb2.Query)
     equal = hashed + encode_range("S", "y")
     assert equal + encode_range("N", "3") + b"\xff" < call.operation.start < equal + encode_range("N", "3.1")

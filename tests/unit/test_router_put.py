@@ -47,7 +47,7 @@ def test_a_put_carries_the_canonical_item_its_size_and_its_place() -> None:
     assert orjson.loads(sent.item) == {**ITEM, "v": {"N": "1.5"}}
     assert sent.size == item_size({**ITEM, "v": {"N": "1.5"}})
     assert sent.key == partition_hash("S", "a") + b"b"
-    assert made.call.hash == partition_hash("S", "a")
+    assert made.call.key == made.call.operation.key
     assert not made.call.any_replica
     assert made.call.request_id == "R1"
     assert not sent.HasField("condition")

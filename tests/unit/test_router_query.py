@@ -130,7 +130,7 @@ def test_a_query_goes_to_one_partition_with_all_its_settings() -> None:
         context(),
     )
     assert isinstance(made, Single)
-    assert made.call.hash == HASHED
+    assert made.call.key == HASHED
     assert not made.call.any_replica
     sent = made.call.operation
     assert isinstance(sent, storage_pb2.Query)

@@ -49,7 +49,7 @@ def test_a_whole_key_is_a_get() -> None:
     assert isinstance(made.operation, storage_pb2.Get)
     assert made.operation.key == HASH + b"b"
     assert tree.decode_projection(made.operation.projection) == (tree.Path(("n",)), tree.Path(("sk",)))
-    assert (made.hash, made.any_replica, made.operation.consistent, made.operation_id) == (HASH, True, False, 0)
+    assert (made.key, made.any_replica, made.operation.consistent, made.operation_id) == (HASH + b"b", True, False, 0)
     assert not single(statement("SELECT * FROM hash WHERE pk = 'a'", ConsistentRead=True)).any_replica
 
 
@@ -79,7 +79,7 @@ async def test_the_keys_of_in_are_read_one_after_the_other_until_the_limit() -> 
         full = call.operation.limit < 2
         key = b'{"pk":{"S":"b"},"sk":{"S":"x"}}' if full else b""
         reply = storage_pb2.QueryReply(items=b"{}", count=1, scanned_count=1 if full else 2)
-        row = call.hash + b"x" if full else b""
+        row = call.key + b"x" if full else b""
         return storage_pb2.Reply(query=storage_pb2.QueryReply(**_fields(reply), last_key=row, last_key_attributes=key))
 
     rows, calls = await answer(execute_statement.plan, body, node)
@@ -88,7 +88,7 @@ async def test_the_keys_of_in_are_read_one_after_the_other_until_the_limit() -> 
     assert rows["LastEvaluatedKey"] == {"pk": {"S": "b"}, "sk": {"S": "x"}}
     again = {**body, "NextToken": rows["NextToken"]}
     _, calls = await answer(execute_statement.plan, again, queried())
-    assert [call.hash for call in calls] == [partition_hash("S", "b"), partition_hash("S", "c")]
+    assert [call.key for call in calls] == [partition_hash("S", "b"), partition_hash("S", "c")]
     assert [call.operation.after for call in calls] == [partition_hash("S", "b") + b"x", b""]  # type: ignore[union-attr]
 
 

@@ -56,7 +56,7 @@ def codes(outcome: object) -> list[str]:
 def test_parts_are_partitions() -> None:
     found = parts(LOW, HIGH, LOW + b"2")
     assert [[member.index for member in part.members] for part in found] == [[0, 2], [1]]
-    assert [part.hash for part in found] == [LOW, ONES]
+    assert [part.key for part in found] == [LOW, ONES + b"x"]
 
 
 def test_done_when_every_part_is() -> None:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.topology import (
     REMOVALS_KEPT,
     CatalogTable,
@@ -28,7 +29,9 @@ def table(id: int, name: str, version: int) -> CatalogTable:  # noqa: A002
 
 def partition(id: int, table: int, low: int, high: bytes, version: int = 1) -> Partition:  # noqa: A002
     replicas = tuple(ReplicaPlace(10 * id + n, n, f"zone-{n}") for n in (1, 2, 3))
-    return Partition(id, table, bytes([low]) + bytes(15), high, replicas, version=version)
+    return Partition(
+        id, table, bytes([low]) + bytes(15), KeyRange.of_hashes(high, high).high, replicas, version=version
+    )
 
 
 def node(id: int, version: int = 1) -> NodePlace:  # noqa: A002

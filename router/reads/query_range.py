@@ -18,7 +18,7 @@ _NO_RESTART = "The query can return at most one row and cannot be restarted"
 _INVALID = "The provided exclusive start key is invalid"
 
 
-class KeyRange(msgspec.Struct, frozen=True):
+class QueryRange(msgspec.Struct, frozen=True):
     """Row keys of one partition key from `start`, inclusive, to `end`, exclusive, read backwards if `reverse`.
     `unique`: no two rows have one sort key, as in a table; `single`: the table has no sort key, so there is one row."""
 

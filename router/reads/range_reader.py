@@ -1,0 +1,59 @@
+"""Fills a page from a range of row keys, partition by partition, for Query, Scan and SELECT."""
+
+from __future__ import annotations
+
+from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
+from trizone.cluster.topology import Partition, Topology
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.table import Table
+from trizone.router.context import RequestContext
+from trizone.router.operations.replies import failure
+from trizone.router.reads.pages import Page
+
+
+async def read_range(context: RequestContext, table: Table, query: storage_pb2.Query, page: Page) -> bool:
+    """Add the rows of `query` to the page until it is full (True) or the range ends (False). Raises ApiError.
+
+    Each partition gets what is left of the page's limits, so the page ends at the same row wherever the table is cut.
+    `table` has the rows: an index's own where one is read.
+    """
+    executor = context.executor
+    start, end, after, reverse = query.start, query.end, query.after, query.reverse
+    split = 0
+    while True:
+        partition = first_partition(executor.topology, table, start, end, after, reverse=reverse)
+        if partition.id == split:
+            raise PartitionSplitError
+        part = storage_pb2.Query()
+        part.CopyFrom(query)
+        part.start, part.end, part.after = max(start, partition.low), min(end, partition.high), after
+        part.limit, part.max_bytes = page.limit_left, page.bytes_left
+        try:
+            reply = await executor.call(query_call(context, table, part, partition))
+        except PartitionSplitError:
+            split = partition.id
+            continue
+        if reply.HasField("failure"):
+            raise failure(reply)
+        if page.add(reply.query):
+            return True
+        start, end, after = (start, partition.low, b"") if reverse else (partition.high, end, b"")
+        if start >= end:
+            return False
+
+
+def first_partition(
+    topology: Topology, table: Table, start: bytes, end: bytes, after: bytes, *, reverse: bool
+) -> Partition:
+    """The partition in which a read of the range begins. Raises StalePlanError if the table is gone."""
+    try:
+        if reverse and not after and start < end:
+            return topology.partition_before(table.id, end)
+        return topology.partition_for(table.id, after or start)
+    except LookupError:
+        raise StalePlanError from None
+
+
+def query_call(context: RequestContext, table: Table, query: storage_pb2.Query, partition: Partition) -> Call:
+    """The call for a query whose range lies in `partition`."""
+    return Call(table, query.start, query, 0, not query.consistent, context.request_id, 0.0, partition.id)
