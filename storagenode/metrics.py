@@ -32,7 +32,9 @@ class StorageNodeMetrics(Collector):
             "Positions of the logs that are not applied, over all replicas.",
             sum(hosted.replica.last_position - hosted.partition.applied.position for hosted in replicas),
         )
-        yield _gauge("writes_waiting", "Writes proposed and not committed.", sum(hosted.waiting for hosted in replicas))
+        yield _gauge(
+            "writes_waiting", "Writes proposed and not committed.", sum(len(hosted.answers) for hosted in replicas)
+        )
         yield _gauge("log_size_bytes", "Bytes that the log takes on the disk.", node.log.size)
         yield _gauge("log_size_bytes_max", "The bound on that.", node.settings.log_bytes_max)
         yield _gauge("log_oldest_segment", "The first segment that is kept.", node.log.oldest_segment)

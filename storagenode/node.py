@@ -32,7 +32,6 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.catalog_writer import CatalogWriter
-from trizone.storagenode.dispatch import dispatch, refuse_stranger
 from trizone.storagenode.followers.propagation import NodeCatalog, Propagation
 from trizone.storagenode.followers.regions import Regions
 from trizone.storagenode.followers.shard_rollover import ShardRollover
@@ -40,6 +39,7 @@ from trizone.storagenode.followers.stream_trimming import StreamTrimming
 from trizone.storagenode.identity import Identity, start_identity
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.reader import LogReader
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.flusher import Flusher
@@ -48,11 +48,14 @@ from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.replicas.read_pacing import BUSY_REQUESTS
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.usage import Usages
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.requests import RouterConnection
+from trizone.storagenode.serving.dispatch import Dispatcher, refuse_stranger
+from trizone.storagenode.serving.read_pacing import BUSY_REQUESTS
+from trizone.storagenode.serving.reads import ReadHandler
+from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.folder import SnapshotFolder
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
@@ -65,6 +68,7 @@ from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.storage import marks
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.tasks import Tasks
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.scrub import Scrub
@@ -123,7 +127,7 @@ class StorageNode:
         )
         self._seams = seams
         self._server: Server | None = None
-        self._group: asyncio.TaskGroup | None = None
+        self.tasks = Tasks()
         self._stopping = asyncio.Event()
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
         self.pressure = Pressure(self)
@@ -194,6 +198,9 @@ class StorageNode:
         self.replicas = Replicas(
             self, self.identity.node, seams.stores, folder, seams.executor, self.peers, self.timing, random
         )
+        reads = ReadHandler(self.clock, self.tasks, self.is_busy, self.regions, self.propagation)
+        writes = WriteHandler(self.clock, self.tasks, LogReader(self.log, seams.executor), self.pressure)
+        self.dispatcher = Dispatcher(self.replicas.get, reads, writes, self.space)
         self.replicas.before_drop = self._catalog_writer.saved
         for found in recovered.replicas.values():
             self.replicas.recover(found, self.topology)
@@ -204,7 +211,7 @@ class StorageNode:
         """Serve until `stop`. Raises an ExceptionGroup if an essential task fails."""
         try:
             async with asyncio.TaskGroup() as group:
-                self._group = group
+                self.tasks.group = group
                 for work in (
                     self.flusher.run(),
                     self.applier.run(),
@@ -247,8 +254,9 @@ class StorageNode:
     def hand_over(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
         """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
         avoided = avoiding.union(hosted.replica.installing_peers)
-        others = [other for other in hosted.others_heard(self.peers.leads) if other not in avoided]
-        others.sort(key=lambda other: hosted.node_of(other) in self.peers.short_nodes)
+        heard = {heir: self.last_heard(hosted.node_of(heir)) for heir in hosted.replica.heirs if heir not in avoided}
+        others = [other for other in heard if other != hosted.replica.replica and heard[other] > NEVER]
+        others.sort(key=lambda other: (hosted.node_of(other) in self.peers.short_nodes, -heard[other]))
         if hosted.replica.role != "leader" or not others:
             return 0
         hosted.perform(hosted.replica.hand_over(others[0], self.clock.boottime()))
@@ -300,15 +308,6 @@ class StorageNode:
         Reads, deletes and repairs go on, the rest is refused.
         """
         return self.space.short or self.flusher.short_of_space or self.log.size > self.settings.log_bytes_max
-
-    @property
-    def limits_writes(self) -> bool:
-        """Whether this node or a peer is short of space, so that `write_refusal` may refuse a write."""
-        return self.short_of_space or bool(self.peers.short_nodes)
-
-    def write_refusal(self, hosted: HostedReplica, *, grows: bool) -> common_pb2.Refusal | None:
-        """Why there is no space for a write to this leader; None if there is."""
-        return self.pressure.refusal(hosted, grows=grows)
 
     @property
     def item_collection_bytes_max(self) -> int:
@@ -404,13 +403,8 @@ class StorageNode:
         self.elections.watch(hosted)
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None] | None:
-        """Run `work` in the background; its failure stops the node. Returns None if the node is already stopping."""
-        assert self._group is not None, "nothing runs outside of run()"
-        try:
-            return self._group.create_task(work)
-        except RuntimeError:  # the task group raises this once one of its tasks has failed
-            work.close()
-            return None
+        """As `Tasks.start`."""
+        return self.tasks.start(work)
 
     def start_link(self, link: PeerLink) -> Callable[[], None]:
         """Run a link; call what this returns to end it."""
@@ -543,7 +537,7 @@ class StorageNode:
             refuse_stranger(batch, connection)
             return
         self.requests += len(batch.requests) + sum(len(group.operation_ids) for group in batch.groups)
-        dispatch(batch, connection, self.replicas.get)
+        self.dispatcher.dispatch(batch, connection)
 
 
 def _cancel(task: asyncio.Task[None] | None) -> None:

@@ -94,7 +94,7 @@ class Regions:
     # --- requests ---
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-        """Answer a request of `hosted.REGION_KINDS`. Raises CorruptItem."""
+        """Answer a request of `REGION_KINDS`. Raises CorruptItem."""
         if not hosted.serving or not hosted.replica.may_read(self._host.clock.boottime()):
             responder.refuse(hosted.not_serving())
             return

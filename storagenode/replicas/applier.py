@@ -59,4 +59,4 @@ class Applier:
     def _apply(self, hosted: HostedReplica) -> None:
         del self._waiting[hosted]
         self._urgent.pop(hosted, None)
-        hosted.apply_what_waits()
+        hosted.applying.flush()

@@ -6,31 +6,15 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
 from trizone.cluster.clock import Clock
-from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.replication.messages import Entry, Message
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.usage import Usages
-from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.disk_space import DiskSpace
 
 Hosted = TypeVar("Hosted", contravariant=True)
 """The class of the replicas, which depends on this module."""
-
-
-class RegionReads(Protocol[Hosted]):
-    """Serves the requests of global table replicators."""
-
-    def handle(self, hosted: Hosted, request: storage_pb2.Request, responder: Responder) -> None:
-        """Answer a request of `REGION_KINDS`. Raises CorruptItem."""
-
-
-class IndexFeeds(Protocol[Hosted]):
-    """Feeds global indexes."""
-
-    def await_index(self, hosted: Hosted, wait: storage_pb2.IndexWait, responder: Responder) -> None:
-        """Reply when the index has the partition's writes."""
 
 
 class Host(Protocol[Hosted]):
@@ -45,16 +29,6 @@ class Host(Protocol[Hosted]):
     """Whether the load is high enough that long reads must pause between slices."""
 
     @property
-    def regions(self) -> RegionReads[Hosted]:
-        """The handler for requests from replicators."""
-        ...
-
-    @property
-    def propagation(self) -> IndexFeeds[Hosted]:
-        """The node's feeds of global indexes."""
-        ...
-
-    @property
     def item_collection_bytes_max(self) -> int:
         """The size limit of an item collection, in tables with local indexes."""
         ...
@@ -62,15 +36,6 @@ class Host(Protocol[Hosted]):
     @property
     def short_of_space(self) -> bool:
         """Whether writes that may grow the data are to be refused."""
-        ...
-
-    @property
-    def limits_writes(self) -> bool:
-        """Whether `write_refusal` has to be asked."""
-        ...
-
-    def write_refusal(self, hosted: Hosted, *, grows: bool) -> common_pb2.Refusal | None:
-        """Why there is no space for a write to this leader; None if there is."""
         ...
 
     def send(self, hosted: Hosted, message: Message) -> None:
@@ -127,8 +92,4 @@ class Host(Protocol[Hosted]):
 
     async def read_log(self, partition: int, first_position: int, max_bytes: int) -> tuple[Entry, ...]:
         """Entries from the node's log, read in a thread."""
-        ...
-
-    async def breathe(self) -> None:
-        """Yield to the event loop between two slices of a scan."""
         ...

@@ -260,7 +260,7 @@ class Peers:
             if hosted is None:
                 batch.reply(append.partition, None)
             else:
-                hosted.heard_from(append.from_replica, frame.from_node)
+                hosted.nodes[append.from_replica] = frame.from_node
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 
     def _take_beat(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
@@ -293,7 +293,7 @@ class Peers:
     def _step(self, partition: int, message: Message, node: int) -> None:
         hosted = self._host.hosted(partition)
         if hosted is not None:
-            hosted.heard_from(message.sender, node)
+            hosted.nodes[message.sender] = node
             hosted.step(message)
         elif len(self._early_votes) < EARLY_VOTES_MAX:
             # A new partition's first candidate may be faster than the order to open the replica here.

@@ -256,7 +256,7 @@ class Installer:
                 return
             manifest = snapshot.manifest
             membership = Membership.decode(manifest.membership)
-            hosted.stop_applying()  # queued entries may be newer than the snapshot; the log supplies them again
+            hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
             hosted.perform(hosted.replica.install(snapshot.position, manifest.epoch, membership))
             try:
                 await self._keeper.flushed()

@@ -77,6 +77,17 @@ class Pressure:
             moving = space.short and host.clock.boottime() - space.short_since >= grace and self._hand_over()
             await asyncio.sleep(HAND_OVER_SECONDS if moving else CHECK_SECONDS)
 
+    @property
+    def limits_writes(self) -> bool:
+        """Whether this node or a peer is short of space, so that `refusal` may refuse a write."""
+        host = self._host
+        return bool(
+            host.space.short
+            or host.flusher.short_of_space
+            or host.log.size > host.settings.log_bytes_max
+            or host.peers.short_nodes
+        )
+
     def refusal(self, hosted: HostedReplica, *, grows: bool) -> Refusal | None:
         """Why this leader cannot take a write now; None if it can."""
         host = self._host

@@ -80,7 +80,7 @@ class TimeToLive:
             position = hosted.propose(expiry.next_step(hosted.store))
             while hosted.serving and hosted.partition.applied.position < position:
                 await self._host.sleep(STEP_WAIT_SECONDS)
-                hosted.apply_what_waits()
+                hosted.applying.flush()
 
     async def _delete(self, hosted: HostedReplica) -> None:
         """A client can read back an item that it wrote already expired, as in DynamoDB: one sweep spares it."""
@@ -96,7 +96,7 @@ class TimeToLive:
             keys = row_keys(rows)
             spared = {key for key in keys if key not in spared_before and self._just_written(hosted, key)}
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
-            hosted.expire([key for key in keys if key not in spared])
+            _expire(hosted, [key for key in keys if key not in spared], int(self._host.clock.wall() * 1000))
             after = rows[-1]
             await self._host.breathe()
 
@@ -105,3 +105,15 @@ class TimeToLive:
         if stored is None:
             return False
         return self._host.clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
+
+
+def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:
+    """Delete the expired items among these row keys. Raises CorruptItem."""
+    for key in keys:
+        position = hosted.next_position
+        decision = hosted.partition.expire(key, wall_ms, position)
+        if decision is not None:
+            hosted.payloads.append(decision.payload)
+            hosted.answers.expect(position)  # later replies may depend on this entry
+            hosted.usage.items_expired += 1
+    hosted.propose_gathered()

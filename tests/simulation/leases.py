@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 from tests.simulation.cluster import SimulatedCluster
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.serving.dispatch import Dispatcher
 
 WRONG_MAX = 3
 
@@ -23,14 +24,14 @@ class Leases:
     @contextmanager
     def watch(self) -> Iterator[None]:
         """See every request that reaches a leader."""
-        handle = HostedReplica.handle
+        handle = Dispatcher.handle
 
-        def handled(hosted: HostedReplica, *arguments: Any) -> bool:
+        def handled(dispatcher: Dispatcher, hosted: HostedReplica, *arguments: Any) -> bool:
             if hosted.replica.role == "leader" and len(self.wrong) < WRONG_MAX:
                 self._check(hosted.partition_id)
-            return handle(hosted, *arguments)
+            return handle(dispatcher, hosted, *arguments)
 
-        with patch.object(HostedReplica, "handle", handled):
+        with patch.object(Dispatcher, "handle", handled):
             yield
 
     def _check(self, partition: int) -> None:

@@ -29,11 +29,14 @@ from trizone.replication.replica import Replica
 from trizone.router.context import RequestContext
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.node import StorageNode
+from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.requests import Responder
+from trizone.storagenode.serving.dispatch import Dispatcher
+from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state.partition import Answer, Decision, PartitionMachine
 from trizone.storagenode.state.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import WriteBatch
@@ -109,7 +112,7 @@ def acknowledge_when_proposed() -> Iterator[None]:
 
     def make(original: Any) -> Any:
         def propose(self: HostedReplica) -> None:
-            for answers in self._answers._answers.values():
+            for answers in self.answers._answers.values():
                 for asker, reply in answers:
                     asker.write(reply)
             original(self)
@@ -244,14 +247,16 @@ def refuse_without_a_lease() -> Iterator[None]:
     """A leader's refusals, which rest on its state as reads do, need no lease."""
 
     def make(original: Any) -> Any:
-        def write(self: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-            with patch.object(self, "_may_read", lambda: True):
-                done: bool = original(self, request, responder)
+        def write(
+            self: WriteHandler, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder
+        ) -> bool:
+            with patch.object(hosted, "may_read", lambda: True):
+                done: bool = original(self, hosted, request, responder)
                 return done
 
         return write
 
-    with patched(HostedReplica, "_write", make):
+    with patched(WriteHandler, "write", make):
         yield
 
 
@@ -305,17 +310,17 @@ def read_what_is_applied_so_far() -> Iterator[None]:
     """Reads do not look for writes that were answered before they were applied."""
 
     def make(original: Any) -> Any:
-        def handle(self: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+        def handle(self: Dispatcher, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
             with (
-                patch.object(self, "apply_what_waits", lambda: None),
-                patch.object(self, "_may_read", lambda: self.replica.may_read(self._host.clock.boottime())),
+                patch.object(ApplyQueue, "flush", lambda _: None),
+                patch.object(hosted, "may_read", lambda: hosted.replica.may_read(hosted._host.clock.boottime())),
             ):
-                done: bool = original(self, request, responder)
+                done: bool = original(self, hosted, request, responder)
                 return done
 
         return handle
 
-    with patched(HostedReplica, "handle", make):
+    with patched(Dispatcher, "handle", make):
         yield
 
 

@@ -15,7 +15,11 @@ class Replica:
         self._name = name
         self._happened = happened
 
-    def apply_what_waits(self) -> None:
+    @property
+    def applying(self):
+        return self
+
+    def flush(self) -> None:
         self._happened.append(self._name)
         asyncio.get_running_loop().call_soon(self._happened.append, f"after {self._name}")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.storagenode.replicas.read_pacing import REST_SECONDS_MIN, SLICE_SECONDS, ReadPace
+from trizone.storagenode.serving.read_pacing import REST_SECONDS_MIN, SLICE_SECONDS, ReadPace
 
 SLICES = 200
 

@@ -1,0 +1,21 @@
+"""Reads the node's log off the event loop."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from trizone.cluster.executor import BlockingExecutor
+from trizone.replication.messages import Entry
+from trizone.storagenode.log.node_log import NodeLog
+
+
+class LogReader:
+    """Runs `NodeLog.read` in a thread."""
+
+    def __init__(self, log: NodeLog, executor: BlockingExecutor) -> None:
+        self._log = log
+        self._executor = executor
+
+    async def read(self, partition: int, first_position: int, max_bytes: int) -> tuple[Entry, ...]:
+        """A partition's entries from `first_position` on. Raises LogTrimmed, LogCorrupt."""
+        return await self._executor.run(partial(self._log.read, partition, first_position, max_bytes))

@@ -1,0 +1,1 @@
+"""Serves the requests of routers, replicators and other nodes from this node's replicas."""

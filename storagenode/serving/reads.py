@@ -1,0 +1,136 @@
+"""Serves reads from a replica's applied state."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.followers.regions import Regions
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.serving.read_pacing import ReadPace
+from trizone.storagenode.serving.refusals import found_damaged
+from trizone.storagenode.state import streams
+from trizone.storagenode.state.query import PartitionPage, reply_of
+from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.tasks import Tasks
+
+Refusal = common_pb2.Refusal
+REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
+"""The request kinds that replicators send."""
+READS = REGION_KINDS | {"get", "transact_get", "query", "read_stream", "statistics"}
+
+
+class ReadHandler:
+    """The read path of all replicas of a node. Long reads pause between slices while `is_busy`."""
+
+    def __init__(
+        self, clock: Clock, tasks: Tasks, is_busy: Callable[[], bool], regions: Regions, propagation: Propagation
+    ) -> None:
+        self._clock = clock
+        self._tasks = tasks
+        self._is_busy = is_busy
+        self._regions = regions
+        self._propagation = propagation
+
+    def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
+        """Answer or start a request of one of the kinds in `READS`. Raises CorruptItem, StoreBroken."""
+        if kind == "get":
+            get = request.get
+            if get.consistent and not hosted.may_read():
+                responder.refuse(hosted.not_serving())
+                return
+            reply = hosted.partition.get(get)
+            hosted.usage.read(reply, get.consistent)
+            responder.item(reply)
+        elif kind == "transact_get":
+            self._transact_get(hosted, request.transact_get, responder)
+        elif kind == "query":
+            self._query(hosted, request.query, request.deadline_ms, responder)
+        elif kind == "read_stream":
+            self._read_stream(hosted, request, responder)
+        elif kind in REGION_KINDS:
+            self._regions.handle(hosted, request, responder)
+        else:
+            self._statistics(hosted, request.statistics, responder)
+
+    def _statistics(self, hosted: HostedReplica, request: storage_pb2.Statistics, responder: Responder) -> None:
+        if not request.HasField("index_wait"):
+            responder.statistics(hosted.partition.statistics())
+        elif hosted.may_read():
+            self._propagation.await_index(hosted, request.index_wait, responder)
+        else:
+            responder.refuse(hosted.not_serving())
+
+    def _transact_get(self, hosted: HostedReplica, transact_get: storage_pb2.TransactGet, responder: Responder) -> None:
+        if not hosted.may_read():
+            responder.refuse(hosted.not_serving())
+            return
+        reply = hosted.partition.transact_get(transact_get)
+        hosted.usage.read_in_transaction(reply)
+        responder.transact_get(reply)
+
+    def _query(self, hosted: HostedReplica, query: storage_pb2.Query, deadline_ms: int, responder: Responder) -> None:
+        page = PartitionPage()
+
+        def query_slice() -> bool:
+            if (query.consistent or query.from_leader) and not hosted.may_read():
+                responder.refuse(hosted.not_serving())
+                return True
+            if not hosted.partition.query_slice(query, page):
+                return False
+            assert hosted.partition.schema is not None
+            reply = reply_of(page, hosted.partition.schema)
+            hosted.usage.queried(reply, query.consistent)
+            responder.query(reply, page.rows)
+            return True
+
+        self._in_slices(hosted, query_slice, deadline_ms, responder)
+
+    def _read_stream(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+        wanted = request.read_stream
+        reply: storage_pb2.StreamReply | None = None
+
+        def read_slice() -> bool:
+            nonlocal reply
+            schema = hosted.partition.applied_schema
+            # Enabling or disabling a stream takes effect once its schema entry is applied.
+            if not hosted.may_read() or schema is None or schema.schema_version != request.schema_version:
+                responder.refuse(hosted.not_serving())
+                return True
+            ranges = hosted.partition.readers.streams
+            if reply is None:
+                reply = streams.begin(hosted.store, wanted, schema, ranges)
+            if not streams.read_slice(hosted.store, wanted, schema, ranges, reply):
+                return False
+            responder.stream(reply)
+            return True
+
+        self._in_slices(hosted, read_slice, request.deadline_ms, responder)
+
+    def _in_slices(
+        self, hosted: HostedReplica, work: Callable[[], bool], deadline_ms: int, responder: Responder
+    ) -> None:
+        """Run `work` in slices until it has answered the request. Strong reads recheck the lease for each slice."""
+        if not work():
+            until = self._clock.boottime() + deadline_ms / 1000
+            self._tasks.start(self._go_on(hosted, work, until, responder))
+
+    async def _go_on(self, hosted: HostedReplica, work: Callable[[], bool], until: float, responder: Responder) -> None:
+        finished = False
+        pace = ReadPace(self._clock.boottime())
+        try:
+            while not finished:
+                await asyncio.sleep(0)
+                if rest := pace.rest(self._clock.boottime(), is_busy=self._is_busy()):
+                    await asyncio.sleep(rest)
+                if self._clock.boottime() > until:
+                    responder.refuse(Refusal(reason=Refusal.DEADLINE))
+                    return
+                finished = work()
+        except (CorruptItem, StoreBroken) as error:
+            found_damaged(hosted, error, responder)

@@ -1,0 +1,42 @@
+"""Refusals that apply to every kind of request."""
+
+from __future__ import annotations
+
+from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.dynamo.errors import internal
+from trizone.storagenode.replicas.damage import BEYOND_REPAIR
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.state.decisions import failure
+from trizone.storagenode.storage.store import StoreBroken
+
+Refusal = common_pb2.Refusal
+
+
+def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.Refusal | None:
+    """The refusal of a request that was planned for another table, epoch or schema."""
+    if request.table != hosted.table_id:
+        return Refusal(reason=Refusal.NO_SUCH_PARTITION, detail="the partition is another table's")
+    if request.epoch and request.epoch != hosted.replica.epoch:
+        return hosted.refusal(Refusal.STALE_EPOCH)
+    schema = hosted.partition.schema
+    if schema is None:
+        return hosted.not_serving()
+    # A prepared transaction finishes under any schema, because it was validated at prepare.
+    if request.schema_version != schema.schema_version and not request.HasField("finish"):
+        return hosted.refusal(Refusal.SCHEMA_CHANGED, schema.schema_version)
+    return None
+
+
+def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
+    """Handle a damaged row or store. Damaged data is never returned."""
+    hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+    refuse_damaged(hosted, responder)
+
+
+def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
+    """Refuse so that a retry reaches another replica or the repaired one. Fail if repair is impossible."""
+    if hosted.damage.beyond_repair:
+        responder.write(failure(internal(BEYOND_REPAIR), 0))
+    else:
+        responder.refuse(hosted.refusal(Refusal.NOT_READY))

@@ -1,0 +1,113 @@
+"""Admits and decides writes on a leader, and queues their entries and replies."""
+
+from __future__ import annotations
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.errors import internal
+from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import GroupResponder, Responder
+from trizone.storagenode.space.admission import grows_data
+from trizone.storagenode.space.pressure import Pressure
+from trizone.storagenode.state import commands
+from trizone.storagenode.state.decisions import failure
+from trizone.storagenode.state.partition import Propose, Repeat
+from trizone.storagenode.state.write_groups import reply_from
+from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.tasks import Tasks
+
+Refusal = common_pb2.Refusal
+WAITING_MAX = 20_000
+"""Maximum writes in flight per partition. Beyond it, routers are asked to back off."""
+
+_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
+
+
+class WriteHandler:
+    """The write path of all replicas of a node."""
+
+    def __init__(self, clock: Clock, tasks: Tasks, log: LogReader, pressure: Pressure) -> None:
+        self._clock = clock
+        self._tasks = tasks
+        self._log = log
+        self._pressure = pressure
+
+    def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+        """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""
+        if not hosted.replica.may_write():
+            responder.refuse(hosted.not_serving())
+            return False
+        if len(hosted.answers) >= WAITING_MAX:
+            responder.refuse(hosted.refusal(Refusal.OVERLOADED))
+            return False
+        if self._pressure.limits_writes and (
+            refusal := self._pressure.refusal(hosted, grows=grows_data(request, hosted.partition.schema))
+        ):
+            responder.refuse(refusal)
+            return False
+        wall_ms = int(self._clock.wall() * 1000)
+        position = hosted.next_position
+        decision = hosted.partition.decide(request, wall_ms, position)
+        if isinstance(decision, Propose):
+            hosted.payloads.append(decision.payload)
+            hosted.answers.expect(position, (responder, decision.reply))
+            hosted.usage.wrote(request, decision.reply)
+            return True
+        if isinstance(decision, Repeat):
+            self._tasks.start(self._repeat(hosted, decision.position, request.operation_id, responder))
+            return False
+        if not decision.joined:
+            hosted.usage.answered(decision.reply, batch=request.HasField("batch"))
+        if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
+            return False
+        if hosted.may_read():
+            responder.write(decision.reply)
+        else:
+            # A reply without a log entry reveals the item's current state, so it needs the lease, like a strong read.
+            responder.refuse(hosted.not_serving())
+        return False
+
+    def write_together(self, hosted: HostedReplica, group: storage_pb2.WriteGroup, responder: GroupResponder) -> bool:
+        """Queue one entry for a write group. Returns False if its writes must be handled one by one."""
+        schema = hosted.partition.schema
+        is_fine = (
+            group.table == hosted.table_id
+            and group.epoch in (0, hosted.replica.epoch)
+            and schema is not None
+            and group.schema_version == schema.schema_version
+            and hosted.replica.may_write()
+            and len(hosted.answers) < WAITING_MAX
+            and not hosted.damage.refuses
+            and not (self._pressure.limits_writes and self._pressure.refusal(hosted, grows=True))
+        )
+        return is_fine and self._propose_together(hosted, group, responder)
+
+    def _propose_together(
+        self, hosted: HostedReplica, group: storage_pb2.WriteGroup, responder: GroupResponder
+    ) -> bool:
+        position = hosted.next_position
+        try:
+            decision = hosted.partition.decide_group(group, int(self._clock.wall() * 1000), position)
+        except (CorruptItem, StoreBroken):
+            return False  # the individual write that hits the damage reports it
+        if decision is None:
+            return False
+        hosted.payloads.append(decision.payload)
+        hosted.answers.expect(position, (responder, decision.reply))
+        hosted.usage.wrote_group(group, decision.reply)
+        return True
+
+    async def _repeat(self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder) -> None:
+        """Answer a retried write from its entry."""
+        try:
+            (entry, *_) = await self._log.read(hosted.partition_id, position, 1)
+        except (LogTrimmed, LogCorrupt):
+            if hosted.dropped:
+                responder.refuse(hosted.not_serving())
+            else:
+                responder.write(failure(internal(_TRIMMED), 0))
+            return
+        responder.write(reply_from(commands.decode(entry.payload), operation_id))
