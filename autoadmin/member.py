@@ -16,14 +16,16 @@ from random import Random
 from typing import Any, Protocol
 
 from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.member_tasks import MemberTasks
 from trizone.autoadmin.peers import MemberContact, Peer
+from trizone.autoadmin.proposals import PendingChanges
 from trizone.autoadmin.records import MemberRecord
 from trizone.autoadmin.replicated_log import ReplicatedLog
 from trizone.autoadmin.state import StateError, StateStore
 from trizone.autoadmin.wire import PARTITION, change_from_wire, decode_change, encode_change
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, too_old
+from trizone.cluster.features import SUPPORTED_LEVEL, too_old
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.topology import Topology
@@ -101,17 +103,17 @@ class AdminMember:
         self.peers = [Peer(self, address) for address in settings.others]
         self.timing = Timing() if settings.others else Timing(drift=0.0)  # nobody else's clock matters then
         self.core: Replica | None = None
-        self.failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._tasks = MemberTasks()
+        self.failure = self._tasks.failure
         self._machine = machine
         self._dice = Random(random.below(1 << 62))
         self._applied = 0
         self._snapshot: CatalogChange | None = None
         self._installing = False
-        self._waiting: dict[int, asyncio.Future[bool]] = {}
+        self._pending = PendingChanges()
         self._commit_told = 0
         self._refused: set[str] = set()
         self._deadline_moved = asyncio.Event()
-        self._tasks: dict[asyncio.Task[None], None] = {}
         self._told_of_failure = False
 
     # --- queries and proposals ---
@@ -145,8 +147,7 @@ class AdminMember:
         core = self.core
         if core is None or not core.may_write():
             raise NotLeader
-        done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        self._waiting[core.last_position + 1] = done
+        done = self._pending.add(core.last_position + 1)
         self.perform(core.propose([encode_change(change)], self.clock.boottime()))
         return done
 
@@ -166,10 +167,7 @@ class AdminMember:
         while waited < STOP_SECONDS and self.core is not None and self.core.role == "leader" and self._heirs(self.core):
             await asyncio.sleep(_STOP_STEP_SECONDS)
             waited += _STOP_STEP_SECONDS
-        tasks = list(self._tasks)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await self._tasks.stop()
 
     def hand_over(self) -> None:
         """Hand over leadership, if this member leads and has a possible successor."""
@@ -186,16 +184,7 @@ class AdminMember:
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` in the background. An error in it fails the member (`failure`)."""
-        task = asyncio.get_running_loop().create_task(work)
-        self._tasks[task] = None
-        task.add_done_callback(self._ended)
-
-    def _ended(self, task: asyncio.Task[None]) -> None:
-        self._tasks.pop(task, None)
-        if not task.cancelled() and (error := task.exception()) is not None and not self.failure.done():
-            if not isinstance(error, TooOldError):
-                _log.error("this member of auto-admin cannot go on", exc_info=error)
-            self.failure.set_exception(error)
+        self._tasks.start(work)
 
     def open(self, *, restarted: bool) -> None:
         """Create the replica from the log. A sole voter campaigns immediately."""
@@ -231,7 +220,7 @@ class AdminMember:
         self._told_of_failure = True
         self.core = None
         # Without peers, the entry exists nowhere else.
-        self._lose_waiting(LeadershipLost() if self.peers else OSError(str(error)))
+        self._pending.fail(LeadershipLost() if self.peers else OSError(str(error)))
         self._machine.role_changed()
         while True:
             await asyncio.sleep(FULL_PAUSE_SECONDS)
@@ -256,12 +245,12 @@ class AdminMember:
             self.log.cover(effects.covered, self._snapshot)
         if effects.append:
             self.log.append(effects.append)
-        self._send(effects.send_at_once)
+        _send(self.peers, effects.send_at_once)
         for peer in self.peers:
             if peer.replica in effects.wake_peers:
                 peer.wake()
         if effects.send_after_flush:
-            self.log.after_flush(lambda durable: self._send(effects.send_after_flush) if durable else None)
+            self.log.after_flush(lambda durable: _send(self.peers, effects.send_after_flush) if durable else None)
         if effects.apply:
             self._apply(effects.apply)
         if effects.role_changed:
@@ -278,22 +267,13 @@ class AdminMember:
         if self.core is not None:
             self.perform(self.core.step(message, self.clock.boottime()))
 
-    def _send(self, messages: tuple[Message, ...]) -> None:
-        """Send requests and orders. Replies travel back on the call that caused them."""
-        for message in messages:
-            if not isinstance(message, VoteReply | AppendReply):
-                for peer in self.peers:
-                    if peer.replica == message.to:
-                        peer.send(message)
-
     def _apply(self, entries: tuple[Entry, ...]) -> None:
         for entry in entries:
             change = decode_change(entry.payload) if entry.kind == NORMAL else None
             taken = change is not None and self._machine.apply(change)
             self._applied = entry.position
             self.log.applied(entry.position, change if taken else None)
-            if (done := self._waiting.pop(entry.position, None)) is not None and not done.done():
-                done.set_result(taken)
+            self._pending.resolve(entry.position, effective=taken)
         if self.core is not None:
             self.perform(self.core.applied_to(self._applied))
 
@@ -305,16 +285,10 @@ class AdminMember:
     def _role_changed(self) -> None:
         core = self.core
         if core is None or core.role != "leader":
-            self._lose_waiting(LeadershipLost())
+            self._pending.fail(LeadershipLost())
         elif not core.may_write():
             self.beat()  # the lease depends on it
         self._machine.role_changed()
-
-    def _lose_waiting(self, error: Exception) -> None:
-        waiting, self._waiting = self._waiting, {}
-        for done in waiting.values():
-            if not done.done():
-                done.set_exception(error)
 
     def _tell_commit(self) -> None:
         core = self.core
@@ -425,3 +399,12 @@ class AdminMember:
             self._applied = snapshot.position
             self.perform(core.installed())
             _log.info("the catalog was brought from the leader, as of position %d", snapshot.position)
+
+
+def _send(peers: list[Peer], messages: tuple[Message, ...]) -> None:
+    """Send requests and orders. Replies travel back on the call that caused them."""
+    for message in messages:
+        if not isinstance(message, VoteReply | AppendReply):
+            for peer in peers:
+                if peer.replica == message.to:
+                    peer.send(message)

@@ -51,6 +51,12 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
     """The worker that claimed it, for kinds that any process may run."""
     detail: msgspec.Raw = _NO_DETAIL
     """The kind's own parameters and results, as JSON."""
+    heartbeat: int = 0
+    """The owner raises it to show that it is alive."""
+    attempts: int = 0
+    """How often a worker has claimed it."""
+    cancelling: bool = False
+    """A user asked to cancel it, and its worker has not stopped yet."""
 
     @property
     def running(self) -> bool:

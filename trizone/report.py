@@ -26,7 +26,7 @@ INTERNAL = "(internal)"
 def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     """Print one line for each process and each table or, with `details`, each partition."""
     if as_json:
-        _print_json({name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")})
+        print_json({name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")})
         return
     print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
     print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
@@ -45,7 +45,8 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         print("\n--details shows every partition and replica, --table NAME those of one table.")
 
 
-def _print_json(content: object) -> None:
+def print_json(content: object) -> None:
+    """Print indented JSON."""
     print(msgspec.json.format(msgspec.json.encode(content)).decode())
 
 
@@ -119,7 +120,7 @@ def _replica(replica: ReplicaStatus) -> str:
 def show_tables(tables: Sequence[TableStatus], *, as_json: bool) -> None:
     """Print one line for each table."""
     if as_json:
-        _print_json(tables)
+        print_json(tables)
     elif not tables:
         print("no tables yet")
     else:

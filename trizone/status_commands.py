@@ -1,4 +1,4 @@
-"""`trizone status` and `trizone tables`."""
+"""`trizone status`, `trizone tables` and `trizone jobs`."""
 
 from __future__ import annotations
 
@@ -16,14 +16,18 @@ if TYPE_CHECKING:
 
 
 def add_status_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add both commands to the command line."""
+    """Add these commands to the command line."""
     status = commands.add_parser("status", help="show the health of a running cluster's processes and tables")
     status.add_argument("--details", "-v", action="store_true", help="show every partition and replica")
     status.add_argument("--table", metavar="NAME", help="show the partitions and replicas of this table")
     status.set_defaults(run=_status)
     tables = commands.add_parser("tables", help="list tables with their keys, sizes and indexes")
     tables.set_defaults(run=_tables)
-    for command in (status, tables):
+    jobs = commands.add_parser("jobs", help="show the progress of long tasks, such as index backfills and splits")
+    jobs.add_argument("--all", action="store_true", help="show all ended jobs, not only the latest")
+    jobs.add_argument("--watch", "-w", action="store_true", help="follow the progress until no job runs")
+    jobs.set_defaults(run=_jobs)
+    for command in (status, tables, jobs):
         command.add_argument("--json", action="store_true", help="for programs")
         add_target(command, config="the settings of any of its processes", endpoint=True)
 
@@ -79,4 +83,20 @@ def _tables(arguments: argparse.Namespace) -> int:
         if len(statuses) > 1:
             print(f"region {status.region}")
         show_tables(status.tables, as_json=arguments.json)
+    return 0
+
+
+def _jobs(arguments: argparse.Namespace) -> int:
+    from trizone.job_report import RegionJobs, show_jobs, watch_jobs
+
+    def read() -> RegionJobs:
+        statuses = _read(arguments)
+        if not all(status.has_catalog for status in statuses):
+            raise CommandError("The jobs are unknown: no process has sent the catalog.", code=1)
+        return {status.region: status.jobs for status in statuses}
+
+    if arguments.watch:
+        watch_jobs(read, as_json=arguments.json, everything=arguments.all)
+    else:
+        show_jobs(read(), as_json=arguments.json, everything=arguments.all)
     return 0

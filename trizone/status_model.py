@@ -7,6 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from trizone.cluster.convert import record_from_wire
+from trizone.cluster.jobs import JOBS, Job
+from trizone.cluster.records import merge_records
 from trizone.cluster.survey import Survey
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.data_directory import ProcessRecord
@@ -88,6 +91,7 @@ class Status:
     """Addresses of the auto-admins and storage nodes that did not answer."""
     survivors: Mapping[int, tuple[str, ...]] = field(default_factory=dict)
     """For each partition that has lost its majority, the nodes that answer and hold its items."""
+    jobs: Mapping[str, Job] = field(default_factory=dict)
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -111,6 +115,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         tables=tuple(_tables(catalog, replicas)),
         silent=frozenset(process.address for process in silent),
         survivors=dict(_survivors(catalog, replicas)),
+        jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
     )
 
 

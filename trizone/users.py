@@ -9,20 +9,19 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from trizone.admin_calls import call_admin
+from trizone.admin_calls import AdminConnection, call_admin
 from trizone.cluster.admin_client import AdminClient, raise_for_error
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.conflict import Conflict
-from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.grpc_transport import GrpcTransport
 from trizone.cluster.random_source import RandomSource, SystemRandom
 from trizone.cluster.sealing import Keyring, SealError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.cluster.transport import Transport
-from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.cluster.wire import admin_pb2
 from trizone.data_directory import running_cluster
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import AccessKey, User, decode_user, encode_user, user_not_found, with_key
+from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found, with_key
 from trizone.errors import CommandError
 from trizone.operator_access import operator_security
 
@@ -84,13 +83,8 @@ class UsersClient:
 
     async def all(self) -> dict[str, tuple[User, int]]:
         """Users by name, with the versions of their records."""
-        request = admin_pb2.WatchRequest(cluster_id=self._settings.cluster_id, supported_level=SUPPORTED_LEVEL)
-        unavailable = "No auto-admin answers."
-        update = await call_admin(self._admin, "Admin/Refresh", request, common_pb2.CatalogUpdate, unavailable)
-        if not update.version:
-            raise CommandError(f"Auto-admin is of cluster {update.cluster_id}, not of {request.cluster_id}.", code=1)
-        users = ((decode_user(record.definition), record.version) for record in update.users)
-        return {user.name: (user, version) for user, version in sorted(users, key=lambda pair: pair[0].name)}
+        topology = await AdminConnection(self._admin, self._settings.cluster_id).topology()
+        return {record.user.name: (record.user, record.version) for record in topology.users.values()}
 
     async def create(self, user: User) -> None:
         """Create a user."""
