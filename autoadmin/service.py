@@ -12,6 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from trizone.autoadmin.admission.policy import publish_policy
+from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog import with_node
 from trizone.autoadmin.executor import Control, Make
@@ -66,6 +68,7 @@ class AutoAdmin:
         self._control.replicate_by(self._member)
         self._control.on_role(self._role_changed)
         self._adoption = Adoption(self._control, transport, clock)
+        self.admission = Admission(self._control, clock)
         self._levels = Levels(self._control, self._member, self._adoption)
         self._tables = Tables(self._control, self._adoption, settings, clock)
         self._records = RecordCalls(self._control, self._adoption)
@@ -143,6 +146,7 @@ class AutoAdmin:
         self._member.start()
         self._gathering.start()
         self._member.start_work(self._levels.run())
+        self._member.start_work(publish_policy(self._control, self._adoption, self._settings))
         self._member.start_work(run_periodically(self._control, self._adoption, self._periodic))
         if not self._settings.others:
             await self._until(lambda: self.serving)
@@ -198,6 +202,8 @@ class AutoAdmin:
                 "Admin/DeleteUser": partial(self._changed, self._users.delete),
                 "Admin/ChangeRecord": partial(self._changed, self._records.change),
                 "Admin/Nodes": partial(self._changed, self._nodes.answer),
+                "Admin/Usage": partial(self._changed, self.admission.usage),
+                "Admin/HotKeys": partial(self._changed, self.admission.hot_keys),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 MEMBER_METHOD: self._gathering.answer,

@@ -46,6 +46,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/ChangeRecord": _ASKING,
+    "Admin/Usage": frozenset({STORAGE_NODE}),
     "Admin/": _CONTROL,
     "Member/": frozenset({AUTO_ADMIN}),
     "Replicator/Status": frozenset({ROUTER}),

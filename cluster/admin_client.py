@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError, Message
 from trizone.cluster.conflict import Conflict
 from trizone.cluster.features import check_level
 from trizone.cluster.transport import Stream, Transport, TransportError
-from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.cluster.wire import admin_pb2, admission_pb2, common_pb2
 from trizone.dynamo.errors import ApiError
 
 ELECTION_PAUSE = 0.2
@@ -29,6 +29,8 @@ Reply = TypeVar(
     admin_pb2.UserReply,
     admin_pb2.NodeReply,
     admin_pb2.RecordReply,
+    admission_pb2.UsageReply,
+    admission_pb2.HotKeysReply,
     common_pb2.CatalogUpdate,
 )
 Updates = AsyncIterator[common_pb2.CatalogUpdate]

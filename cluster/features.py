@@ -36,6 +36,9 @@ class Feature(IntEnum):
     CATALOG_RECORDS = 4
     """The catalog holds records by kind, such as jobs."""
 
+    THROTTLING = 5
+    """Nodes report usage and throttle requests. A table's record holds its throttling and Contributor Insights."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -147,6 +147,27 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """How long a new table's partitions may take to elect their leaders."""
     index_activation_delay: Annotated[float, Meta(ge=0)] = 0.0
     """How long an index added by `UpdateTable` stays CREATING after its backfill, to test code that waits for it."""
+    throttling: Literal["off", "dynamodb"] = "off"
+    """Whether requests are throttled by DynamoDB's limits. `trizone throttling` overrides it until
+    this setting changes."""
+    partition_read_units: Count = 3_000
+    """With throttling, the read units that each replica of a partition serves in a second."""
+    partition_write_units: Count = 1_000
+    """With throttling, the write units that a partition accepts in a second."""
+    on_demand_read_units: Count = 12_000
+    """With throttling, the read units a second of a new on-demand table or index."""
+    on_demand_write_units: Count = 4_000
+    """With throttling, the write units a second of a new on-demand table or index."""
+    account_read_units: Count = 40_000
+    """With throttling, the quota of read units a second for an on-demand table with its indexes."""
+    account_write_units: Count = 40_000
+    """With throttling, the quota of write units a second for an on-demand table with its indexes."""
+    burst_seconds: Annotated[float, Meta(ge=1, le=86_400)] = 300.0
+    """How many seconds of unused provisioned capacity a table or index keeps."""
+    initial_burst_seconds: Annotated[float, Meta(gt=0, le=86_400)] = 1.0
+    """How many seconds of capacity a table or index has when it is created, or when its throttling is turned on."""
+    control_plane_requests_per_second: Count = 2_500
+    """With throttling, how many calls that describe, list or change tables each router serves in a second."""
     feature_level_max: Annotated[int, Meta(ge=-1)] = -1
     """The feature level rises no higher than this, which keeps a downgrade possible. -1: no limit."""
 

@@ -27,7 +27,7 @@ _NAMESPACES = {
     "UnrecognizedClientException": PROTOCOL_NAMESPACE,
     "AccessDeniedException": PROTOCOL_NAMESPACE,
     "ExpiredTokenException": PROTOCOL_NAMESPACE,
-    "ThrottlingException": PROTOCOL_NAMESPACE,
+    "ThrottlingException": "com.amazon.coral.availability",
 }
 
 

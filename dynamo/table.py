@@ -85,6 +85,14 @@ class Attachments(Base, frozen=True):
     policy_revision: int = 0
 
 
+class Insights(Base, frozen=True):
+    """The Contributor Insights setting of a table or global index."""
+
+    enabled: bool
+    mode: str
+    changed: float  # seconds since the epoch
+
+
 class RegionReplica(Base, frozen=True):
     """A region's membership in a global table, as seen by one region. `dynamo.regions` has the rules.
 
@@ -144,6 +152,9 @@ class Table(Base, frozen=True):
     stream_attachments: dict[str, Attachments] = {}
     """By stream label. They are not part of `streams`, whose changes raise the schema version."""
     recovery_days: int = 0  # RecoveryPeriodInDays; 0: point-in-time recovery is disabled
+    throttling: Literal["", "on", "off"] = ""  # empty: as the cluster's mode says
+    insights: dict[int, Insights] = {}
+    """By the id of the table itself or of a global index's table."""
     internal: Literal["", "ledger"] = ""
     index_of: int = 0
     index_name: str = ""

@@ -24,12 +24,14 @@ from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, serialization, unknown_operation
+from trizone.dynamo.throttling import ThrottledError
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.context import RequestContext
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
 from trizone.router.request_records import message_of, tables_of
 from trizone.router.shapes.validation import OperationShape
+from trizone.router.tables.table_description import table_arn
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
@@ -346,7 +348,8 @@ class _RequestHandler:
         self._answer(HttpResponse(200, body, self.request_id), "")
 
     def fail(self, error: ApiError) -> None:
-        self._answer(HttpResponse(error.status, error_body(error), self.request_id), error.type)
+        body = error_body(error, self._gateway._region, self._gateway._account_id)
+        self._answer(HttpResponse(error.status, body, self.request_id), error.type)
 
     def fail_unexpectedly(self) -> None:
         """Respond to an unexpected exception. Call it from the `except` block."""
@@ -434,7 +437,7 @@ _WITH_CAPITAL_MESSAGE = frozenset(
 )
 
 
-def error_body(error: ApiError) -> bytes:
+def error_body(error: ApiError, region: str = "us-east-1", account_id: str = DEFAULT_ACCOUNT_ID) -> bytes:
     """The JSON of an error. As on DynamoDB, the message's key is spelled differently for serialization errors and where
     the service model says so.
     """
@@ -445,6 +448,8 @@ def error_body(error: ApiError) -> bytes:
         body["CancellationReasons"] = error.reasons
     if error.item is not None:
         body["Item"] = error.item
+    if isinstance(error, ThrottledError):
+        body |= error.reasons_member(table_arn(region, account_id, error.throttle.table))
     return orjson.dumps(body)
 
 

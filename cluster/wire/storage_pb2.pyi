@@ -179,7 +179,7 @@ class Delete(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., return_old: bool = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader")
+    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader", "admitted", "unmetered")
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
@@ -194,6 +194,8 @@ class Query(_message.Message):
     INDEX_FIELD_NUMBER: _ClassVar[int]
     FETCH_FIELD_NUMBER: _ClassVar[int]
     FROM_LEADER_FIELD_NUMBER: _ClassVar[int]
+    ADMITTED_FIELD_NUMBER: _ClassVar[int]
+    UNMETERED_FIELD_NUMBER: _ClassVar[int]
     start: bytes
     end: bytes
     reverse: bool
@@ -208,7 +210,9 @@ class Query(_message.Message):
     index: int
     fetch: bool
     from_leader: bool
-    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ...) -> None: ...
+    admitted: bool
+    unmetered: bool
+    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ...) -> None: ...
 
 class Statistics(_message.Message):
     __slots__ = ("index_wait",)
@@ -287,7 +291,7 @@ class Check(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ...) -> None: ...
 
 class Writes(_message.Message):
-    __slots__ = ("keys", "operation_ids", "items", "sizes", "actions", "atomic", "transaction", "payload")
+    __slots__ = ("keys", "operation_ids", "items", "sizes", "actions", "atomic", "transaction", "payload", "unmetered")
     KEYS_FIELD_NUMBER: _ClassVar[int]
     OPERATION_IDS_FIELD_NUMBER: _ClassVar[int]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
@@ -296,6 +300,7 @@ class Writes(_message.Message):
     ATOMIC_FIELD_NUMBER: _ClassVar[int]
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    UNMETERED_FIELD_NUMBER: _ClassVar[int]
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     operation_ids: _containers.RepeatedScalarFieldContainer[int]
     items: _containers.RepeatedScalarFieldContainer[bytes]
@@ -304,7 +309,8 @@ class Writes(_message.Message):
     atomic: bool
     transaction: bytes
     payload: bytes
-    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., operation_ids: _Optional[_Iterable[int]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., atomic: bool = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ...) -> None: ...
+    unmetered: bool
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., operation_ids: _Optional[_Iterable[int]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., atomic: bool = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., unmetered: bool = ...) -> None: ...
 
 class Transact(_message.Message):
     __slots__ = ("actions", "transaction", "payload")
@@ -605,16 +611,18 @@ class QueryReply(_message.Message):
     def __init__(self, items: _Optional[bytes] = ..., count: _Optional[int] = ..., scanned_count: _Optional[int] = ..., size: _Optional[int] = ..., last_key: _Optional[bytes] = ..., last_key_attributes: _Optional[bytes] = ..., fetched_units: _Optional[int] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("type", "message", "item", "size")
+    __slots__ = ("type", "message", "item", "size", "throttle")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ITEM_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
+    THROTTLE_FIELD_NUMBER: _ClassVar[int]
     type: str
     message: str
     item: bytes
     size: int
-    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ...) -> None: ...
+    throttle: bytes
+    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ...) -> None: ...
 
 class StatisticsReply(_message.Message):
     __slots__ = ("items", "size", "local_indexes", "index_lacks")

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.cluster.throttle_wire import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
+from trizone.dynamo.throttling import ThrottledError
 from trizone.dynamo.values import Item, load
 from trizone.router.consumed import body_of, collection_member, consumed_member, units_by_index
 from trizone.router.plan import StalePlanError
@@ -18,13 +20,15 @@ _STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
 def failure(reply: storage_pb2.Reply | storage_pb2.ActionResult) -> ApiError:
     """The error that a node answered with."""
     failed = reply.failure
+    if failed.throttle:
+        return error_of(failed)
     item = load(failed.item) if failed.item else None
     return ApiError(failed.type, failed.message, status=_STATUS.get(failed.type, 400), item=item)
 
 
 def retryable(error: ApiError) -> bool:
     """Whether a batch's member that met this error may come back as unprocessed, for the client to try again."""
-    if error.type == "TransactionConflictException":
+    if error.type == "TransactionConflictException" or isinstance(error, ThrottledError):
         return True
     return error.status >= 500 and not isinstance(error, StalePlanError)
 

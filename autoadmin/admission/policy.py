@@ -1,0 +1,43 @@
+"""Publishes auto-admin's throttling settings in the catalog, from which nodes and routers read them."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+import msgspec
+
+from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.executor import Control
+from trizone.autoadmin.member import LeadershipLost, NotLeader
+from trizone.autoadmin.record_changes import with_records
+from trizone.cluster.features import Feature
+from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.throttling import POLICIES, POLICY_ID, policy_of
+from trizone.dynamo.throughput_limits import ThrottlingPolicy
+
+
+def with_policy(catalog: Catalog, configured: ThrottlingPolicy) -> CatalogChange | None:
+    """Store the settings. An operator's choice of the mode lasts until the setting `throttling` itself changes."""
+    stored = policy_of(catalog.topology)
+    mode = stored.mode if stored.throttling == configured.throttling else configured.throttling
+    wanted = msgspec.structs.replace(configured, mode=mode)
+    if wanted == stored or not catalog.topology.enabled(Feature.THROTTLING):
+        return None
+    return with_records(catalog, POLICIES, {POLICY_ID: wanted})
+
+
+async def publish_policy(control: Control, adoption: Adoption, settings: AutoAdminSettings) -> None:
+    """Keep the catalog's policy current while this member leads, until cancelled."""
+    configured = msgspec.convert(settings, ThrottlingPolicy, from_attributes=True)
+    changed = asyncio.Event()
+    control.listen(changed.set)
+    while True:
+        changed.clear()
+        # A catalog without nodes may yet be replaced by a node's copy.
+        is_final = control.serving and control.topology.nodes and not adoption.needed
+        if is_final and with_policy(control.catalog, configured) is not None:
+            with suppress(NotLeader, LeadershipLost, OSError):
+                await control.change(lambda catalog: with_policy(catalog, configured))
+        await changed.wait()

@@ -1,0 +1,79 @@
+"""Answers the nodes' usage reports with budgets, and routers' questions for hot keys."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from trizone.autoadmin.admission.budgets import Budgets
+from trizone.autoadmin.admission.consumption import Consumption
+from trizone.autoadmin.admission.loads import Loads
+from trizone.autoadmin.executor import Control
+from trizone.cluster.clock import Clock
+from trizone.cluster.load import Weights
+from trizone.cluster.wire import admission_pb2
+
+EXPIRE_SECONDS: Final = 10.0
+HOT_KEYS: Final = 10
+
+
+class Admission:
+    """Keeps no durable state: each new leader of auto-admin starts empty."""
+
+    def __init__(self, control: Control, clock: Clock) -> None:
+        self._control = control
+        self._clock = clock
+        self._reset()
+        control.on_role(self._reset)
+
+    def _reset(self) -> None:
+        self._expired_at = self._clock.boottime()
+        self._budgets = Budgets()
+        self.loads = Loads()
+        self.consumption = Consumption(self._expired_at)
+
+    async def usage(self, message: bytes) -> bytes:
+        """Admin/Usage."""
+        report, now = admission_pb2.UsageReport.FromString(message), self._clock.boottime()
+        if report.cluster_id != self._control.topology.cluster_id:
+            return b""
+        self._expire(now)
+        for usage in report.partitions:
+            self.loads.add(usage, now)
+            self.consumption.add(usage.table, usage.read.consumed, usage.write.consumed, now)
+        budgets = [self._budgets.grant(report.node, bucket, now) for bucket in report.buckets]
+        return admission_pb2.UsageReply(budgets=budgets).SerializeToString()
+
+    async def hot_keys(self, message: bytes) -> bytes:
+        """Admin/HotKeys. It includes partitions that have split lately, as their load still decays."""
+        request, now = admission_pb2.HotKeysRequest.FromString(message), self._clock.boottime()
+        topology = self._control.topology
+        if request.cluster_id != topology.cluster_id:
+            return b""
+        self._expire(now)
+        loads = [self.loads.of(each.id, now) for each in topology.partitions.values() if each.table == request.table]
+        return admission_pb2.HotKeysReply(
+            collections=_hottest((load.collections, load.traffic) for load in loads),
+            items=_hottest((load.items, load.traffic) for load in loads),
+            throttled_collections=_hottest((load.throttled_collections, 1.0) for load in loads),
+            throttled_items=_hottest((load.throttled_items, 1.0) for load in loads),
+            traffic=sum(load.traffic for load in loads),
+        ).SerializeToString()
+
+    def _expire(self, now: float) -> None:
+        if now - self._expired_at >= EXPIRE_SECONDS:
+            self._expired_at = now
+            self._budgets.expire(now)
+            self.loads.expire(now)
+            self.consumption.keep_only(self._control.topology.tables)
+
+
+def _hottest(partitions: Iterable[tuple[Weights, float]]) -> admission_pb2.Samples:
+    """The heaviest keys of all partitions, each with its weights and their factor."""
+    sums: defaultdict[bytes, float] = defaultdict(float)
+    for weights, factor in partitions:
+        for key, weight in weights:
+            sums[key] += weight * factor
+    keys = sorted(sums, key=lambda key: -sums[key])[:HOT_KEYS]
+    return admission_pb2.Samples(keys=keys, weights=[sums[key] for key in keys])
