@@ -8,7 +8,7 @@ from typing import Protocol
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, ledger_call, row_in_the_way, row_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
-from trizone.cluster.requests.fan_out import RoutingView
+from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, internal

@@ -10,43 +10,38 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from enum import IntEnum
 from functools import cached_property
 from types import MappingProxyType
 from typing import Literal, TypeAlias, TypeVar
 
 from trizone.cluster.features import Feature
-from trizone.cluster.key_range import KeyRange, Split
+from trizone.cluster.key_range import Split
+from trizone.cluster.partition_record import DropOrder, MembershipChange, Partition, PartitionState, ReplicaPlace
 from trizone.cluster.records import CatalogRecord, Records, each_record, merge_records
 from trizone.dynamo.table import Table
 from trizone.dynamo.user import User
+
+__all__ = (
+    "REMOVALS_KEPT",
+    "CatalogTable",
+    "CatalogUpdate",
+    "CatalogUser",
+    "DropOrder",
+    "Kind",
+    "MembershipChange",
+    "NodePlace",
+    "Partition",
+    "PartitionState",
+    "Removal",
+    "ReplicaPlace",
+    "Topology",
+    "UpdateRefused",
+)
 
 _Record = TypeVar("_Record")
 
 REMOVALS_KEPT = 1_000
 """How many removals a view remembers. A watcher that lags further gets the full catalog."""
-
-
-class PartitionState(IntEnum):
-    """DROPPED is the order to drop exactly the replicas listed. A SEALED partition has split: its children own its
-    keys, and it serves only its changes. The numbers are those of the wire.
-    """
-
-    ACTIVE = 0
-    DROPPED = 1
-    SEALED = 2
-
-
-class MembershipChange(IntEnum):
-    """Why a partition's membership changes: a replica's node is lost, is draining, shares a zone with another voter, or
-    holds more than others in its zone. The numbers are wire values.
-    """
-
-    NONE = 0
-    REPLACE = 1
-    DRAIN = 2
-    ZONE = 3
-    BALANCE = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,76 +61,6 @@ class NodePlace:
     version: int = 0
     draining: bool = False
     removed: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ReplicaPlace:
-    """One replica of a partition, on its node. `log_only`: it keeps the log and votes, but has no state."""
-
-    replica: int
-    node: int
-    zone: str
-    log_only: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class DropOrder:
-    """The order to drop one replica that is no longer a member, as of that version of the partition's membership."""
-
-    replica: int
-    node: int
-    membership_version: int
-
-
-@dataclass(frozen=True, slots=True)
-class Partition:
-    """A table's row keys from `low`, inclusive, to `high`, exclusive, and their replicas.
-
-    `replicas` should exist. All but the `leaving` ones (by id) should vote; those are dropped once the others vote.
-    `membership_version` is the newest that a leader reported to auto-admin. `preferred_leader` is a replica id, or 0
-    for no preference. `founders` are the ids of the initial voters and never change. Every later replica starts as a
-    learner. `parent` is 0 unless a split created the partition; `children` are the left and the right one.
-    """
-
-    id: int
-    table: int
-    low: bytes
-    high: bytes
-    replicas: tuple[ReplicaPlace, ...]
-    membership_version: int = 1
-    preferred_leader: int = 0
-    state: PartitionState = PartitionState.ACTIVE
-    version: int = 0
-    leaving: tuple[int, ...] = ()
-    dropping: tuple[DropOrder, ...] = ()
-    change: MembershipChange = MembershipChange.NONE
-    founders: tuple[int, ...] = ()
-    parent: int = 0
-    children: tuple[int, ...] = ()
-
-    def __post_init__(self) -> None:
-        if not self.founders:
-            object.__setattr__(self, "founders", tuple(place.replica for place in self.replicas))
-
-    @property
-    def keys(self) -> KeyRange:
-        """The partition's range, which never changes."""
-        return KeyRange(self.low, self.high)
-
-    @property
-    def wanted_voters(self) -> tuple[ReplicaPlace, ...]:
-        """The voters after any pending membership change."""
-        if not self.leaving:
-            return self.replicas
-        return tuple(place for place in self.replicas if place.replica not in self.leaving)
-
-    def replica_on(self, node: int) -> ReplicaPlace | None:
-        """The replica that `node` holds, if any."""
-        return next((place for place in self.replicas if place.node == node), None)
-
-    def replica(self, replica: int) -> ReplicaPlace | None:
-        """The replica of this id, if it is a member."""
-        return next((place for place in self.replicas if place.replica == replica), None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,22 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.cluster.topology import Partition, Topology
+from trizone.cluster.requests.partition_map import RoutingView
+from trizone.cluster.topology import Partition
 
 _Result = TypeVar("_Result")
-
-
-class RoutingView(Protocol):
-    """The request executor's partition map."""
-
-    @property
-    def topology(self) -> Topology:
-        """The catalog with the splits that refusals have reported."""
-        ...
 
 
 async def fan_out(

@@ -6,8 +6,19 @@ refuses a request, so requests reach them even while auto-admin is down.
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from trizone.cluster.key_range import Split
 from trizone.cluster.topology import Topology
+
+
+class RoutingView(Protocol):
+    """The request executor's partition map."""
+
+    @property
+    def topology(self) -> Topology:
+        """The catalog with the splits that refusals have reported."""
+        ...
 
 
 class PartitionMap:

@@ -83,6 +83,7 @@ PURE = (
     "autoadmin/admission/sketches.py",
     "cluster/topology.py",
     "cluster/key_range.py",
+    "cluster/partition_record.py",
     "cluster/requests/partition_map.py",
     "cluster/ledger.py",
     "cluster/settlement.py",
