@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeVar
 
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -22,7 +23,7 @@ class NotInRegionError(Exception):
     """The request names something that this region does not have. The message is one plain sentence."""
 
 
-class ApplyCaller(Protocol):
+class ApplyCaller(RoutingView, Protocol):
     """The awaitable interface of the request executor."""
 
     async def call(self, call: Call) -> storage_pb2.Reply:

@@ -14,8 +14,9 @@ from itertools import pairwise
 from typing import Final
 
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.requests.call import Call
-from trizone.cluster.topology import Topology
+from trizone.cluster.requests.call import Call, PartitionSplitError
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import HASH_SIZE
@@ -176,19 +177,18 @@ class Comparer:
         return found
 
     async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
-        total = items = 0
-        for partition in self._topology().partitions_of(table.id):
-            low, high = max(partition.keys.first_hash, range_.low), min(partition.keys.last_hash, range_.high)
-            after = b""
-            while low <= high:
-                digest = storage_pb2.Digest(low=low, high=high, after=after)
+        async def sum_of(partition: Partition) -> tuple[int, int]:
+            total, items, after = 0, 0, b""
+            while True:
+                digest = storage_pb2.Digest(low=range_.low, high=range_.high, after=after)
                 reply = (await self._requests.call(Call.to(partition, table, digest))).digest
-                total += int.from_bytes(reply.sum, "big")
-                items += reply.items
-                after = reply.after
+                total, items, after = total + int.from_bytes(reply.sum, "big"), items + reply.items, reply.after
                 if not after:
-                    break
-        return RangeSum((total % _MODULUS).to_bytes(16, "big"), items)
+                    return total, items
+
+        sums = await fan_out(self._requests, table.id, sum_of, KeyRange.of_hashes(range_.low, range_.high))
+        total = sum(total for total, _ in sums) % _MODULUS
+        return RangeSum(total.to_bytes(16, "big"), sum(items for _, items in sums))
 
     # --- repair ---
 
@@ -228,15 +228,16 @@ class Comparer:
         self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
     ) -> regions_pb2.RowsReply:
         """The next rows of a range, of the first partition that has any."""
-        start = max(range_.low, after[:HASH_SIZE])
-        for partition in self._topology().partitions_of(table.id):
-            low, high = max(partition.keys.first_hash, start), min(partition.keys.last_hash, range_.high)
-            if low > high:
+        end = KeyRange.of_hashes(range_.low, range_.high).high
+        read = storage_pb2.ReadRange(low=range_.low, high=range_.high, after=after, tombstones=tombstones)
+        for partition in self._requests.topology.partitions_of(table.id):
+            if partition.high <= max(range_.low, after) or end <= partition.low:
                 continue
-            read = storage_pb2.ReadRange(low=low, high=high, after=after, tombstones=tombstones)
-            reply = (await self._requests.call(Call.to(partition, table, read))).range
+            try:
+                reply = (await self._requests.call(Call.to(partition, table, read))).range
+            except PartitionSplitError:
+                return await self._rows_here(table, range_, after, tombstones=tombstones)
             if reply.rows:
-                continues = partition.high < KeyRange.of_hashes(range_.low, range_.high).high
-                last = reply.rows[-1].key if continues else reply.after
+                last = reply.rows[-1].key if partition.high < end else reply.after
                 return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
         return regions_pb2.RowsReply()

@@ -18,11 +18,11 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.settings import ReplicatorSettings
-from trizone.cluster.topology import Topology
+from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.transport import Handlers, Server, Transport
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import PRESENT, readers_of
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.apply import RegionApplier
@@ -163,15 +163,11 @@ class Replicator:
 
     async def _items(self, table: Table) -> int:
         """How many items a table has here. Raises ApiError."""
-        calls = [
-            Call(table, partition.low, storage_pb2.Statistics()) for partition in self.topology.partitions_of(table.id)
-        ]
-        items = 0
-        for result in await self.requests.call_all(calls):
-            if isinstance(result, ApiError):
-                raise result
-            items += result.statistics.items
-        return items
+
+        async def count(partition: Partition) -> int:
+            return (await self.requests.call(Call.to(partition, table, storage_pb2.Statistics()))).statistics.items
+
+        return sum(await fan_out(self.requests, table.id, count))
 
     def _filled(self, table: Table, replica: RegionReplica) -> bool:
         links = self._links_of(table, replica)

@@ -12,12 +12,13 @@ from google.protobuf.message import Message
 
 from tests.unit.partition_samples import NOW_MS, Leader, item, key
 from tests.unit.regional_samples import EAST, WEST, global_table
+from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import HASH_SIZE, split_hashes
+from trizone.dynamo.keys import split_hashes
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.compare import CUT, FIRST_RANGES, SMALL_ITEMS, WHOLE, Comparer, HashRange
 from trizone.replicator.peers import PeerRegions
@@ -47,7 +48,7 @@ class Region:
         self.name, self.table = name, TABLES[name]
         self.leaders = {number: Leader(table=self.table) for number in range(1, partitions + 1)}
         places = [
-            Partition(number, self.table.id, low, high, (ReplicaPlace(1, 1, "a"),))
+            Partition(number, self.table.id, low, KeyRange.of_hashes(low, high).high, (ReplicaPlace(1, 1, "a"),))
             for number, (low, high) in enumerate(split_hashes(partitions), 1)
         ]
         update = CatalogUpdate("c", 1, 0, 1, tables=(CatalogTable(self.table, 1),), partitions=tuple(places))
@@ -57,7 +58,7 @@ class Region:
         """There is nothing newer."""
 
     def leader(self, row_key: bytes) -> Leader:
-        return self.leaders[self.topology.partition_for(self.table.id, row_key[:HASH_SIZE]).id]
+        return self.leaders[self.topology.partition_for(self.table.id, row_key).id]
 
     def put(self, pk: str, n: int = 0) -> None:
         leader = self.leader(key(pk, 1))
