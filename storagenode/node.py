@@ -32,10 +32,8 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.catalog_writer import CatalogWriter
-from trizone.storagenode.followers.propagation import NodeCatalog, Propagation
-from trizone.storagenode.followers.regions import Regions
-from trizone.storagenode.followers.shard_rollover import ShardRollover
-from trizone.storagenode.followers.stream_trimming import StreamTrimming
+from trizone.storagenode.followers.followers import Followers
+from trizone.storagenode.followers.propagation import NodeCatalog
 from trizone.storagenode.identity import Identity, start_identity
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
@@ -138,10 +136,15 @@ class StorageNode:
         self.requests = 0
         self.is_busy: Callable[[], bool] = LoadDetector(seams.clock, lambda: self.requests, BUSY_REQUESTS)
         self.usages = Usages()
-        self.calls = RequestExecutor(seams.transport, NodeCatalog(self), seams.clock, settings.cluster_id)
-        self.propagation = Propagation(self, self.calls)
+        self.calls = RequestExecutor(
+            seams.transport, NodeCatalog(lambda: self.topology), seams.clock, settings.cluster_id
+        )
+        self.followers = Followers(
+            settings, self.clock, self.hosted_all, lambda: self.topology, self.calls, self.report_soon
+        )
+        self.propagation = self.followers.indexes
         self.settling = Settling(self, self.calls)
-        self.regions = Regions(self, settings.region_retention)
+        self.regions = self.followers.regions
         self.applier = Applier(self.breathe)
 
     @property
@@ -223,14 +226,10 @@ class StorageNode:
                     self.pressure.run(),
                     self.space.run(self._seams.executor),
                     self._become_steady(),
-                    self.propagation.run(),
-                    self.propagation.run_notes(),
-                    StreamTrimming(self, self.settings.stream_retention).run(),
-                    ShardRollover(self, self.settings.stream_shard_seconds, self.settings.stream_retention).run(),
+                    self.followers.run(),
                     TimeToLive(self, self.settings.ttl_sweep_interval).run(),
                     self.settling.run(),
                     MembershipDriver(self).run(),
-                    self.regions.run(),
                     self.snapshots.run(),
                     self.scrub.run(),
                     self.scrub.run_comparing(),
@@ -244,7 +243,6 @@ class StorageNode:
         except* _Stopped:
             await self._close()
         finally:
-            self.propagation.stop()
             self.calls.abandon()
 
     def stop(self) -> None:
@@ -359,8 +357,7 @@ class StorageNode:
 
     def changed(self, hosted: HostedReplica) -> None:
         """Wake propagation to the table's indexes and other regions."""
-        self.propagation.wake(hosted)
-        self.regions.wake(hosted)
+        self.followers.loop.wake(hosted)
 
     def report_soon(self) -> None:
         """Report to auto-admin without waiting for the next interval."""
@@ -476,7 +473,7 @@ class StorageNode:
         for partition in change.partitions:
             self.replicas.follow(partition, self.topology)
         if change.partitions:
-            self.propagation.wake_all()
+            self.followers.loop.wake_all()
         for record in change.tables:
             for partition in self.topology.partitions_of(record.table.id):
                 if (hosted := self.replicas.get(partition.id)) is not None:

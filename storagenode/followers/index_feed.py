@@ -122,13 +122,9 @@ class IndexFeed:
         self.index = index
         self.read_to = cursor
         """The position up to which change rows were read."""
-        self.last_change = 0
-        """The position of the last change row that there was."""
         self._projection = IndexProjection(table, index)
         self._destinations: dict[int, _Destination] = {}
         self.waiting_rows = 0
-        self.taken_rows = 0
-        """The total number of acknowledged rows."""
         self._waiting_bytes = 0
 
     @property
@@ -225,7 +221,6 @@ class IndexFeed:
         destination = self._destinations[batch.destination]
         assert destination.sent is batch
         destination.sent = None
-        self.taken_rows += len(batch.rows)
         for row in batch.rows:
             self._count(row, -1)
         if not destination.waiting:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from collections.abc import Callable, Iterable
 from itertools import pairwise
-from typing import Protocol
 
+from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
 from trizone.cluster.topology import Topology
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import TableStream
-from trizone.storagenode.followers.stream_trimming import TrimmingHost
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.stream_ranges import StreamRange
 from trizone.storagenode.state.stream_shards import FIRST, ShardsCommand, encode_shards, newest_shard, shards_from
@@ -25,43 +26,43 @@ EXPIRED_MAX = 256
 _log = logging.getLogger(__name__)
 
 
-class RolloverHost(TrimmingHost, Protocol):
-    """What the rollover needs of its node."""
-
-    @property
-    def topology(self) -> Topology:
-        """The newest view of the catalog."""
-        ...
-
-
 class ShardRollover:
     """Rolls over the shards of the partitions that this node leads. `lifetime` and `retention` are in seconds."""
 
-    def __init__(self, host: RolloverHost, lifetime: float, retention: float) -> None:
-        self._host = host
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        topology: Callable[[], Topology],
+        lifetime: float,
+        retention: float,
+    ) -> None:
+        self._clock = clock
+        self._replicas = replicas
+        self._topology = topology
         self._lifetime = lifetime
         self._retention = retention
 
     async def run(self) -> None:
         """Check all streams at intervals, until cancelled."""
         while True:
-            await self._host.sleep(min(CHECK_SECONDS_MAX, self._lifetime / CHECKS_PER_LIFETIME))
+            await asyncio.sleep(min(CHECK_SECONDS_MAX, self._lifetime / CHECKS_PER_LIFETIME))
             await self.check_all()
 
     async def check_all(self) -> None:
         """Propose what is due now."""
-        if not self._host.topology.enabled(Feature.CLOSING_SHARDS):
+        if not self._topology().enabled(Feature.CLOSING_SHARDS):
             return
-        for hosted in list(self._host.hosted_all()):
+        for hosted in list(self._replicas()):
             if hosted.serving and hosted.partition.readers.streams:
                 try:
                     self._check(hosted)
                 except (CorruptItem, StoreBroken) as error:
                     _log.error("partition %d cannot roll its shards over: %s", hosted.partition_id, error)
-                await self._host.breathe()
+                await asyncio.sleep(0)
 
     def _check(self, hosted: HostedReplica) -> None:
-        schema, now = hosted.partition.applied_schema, self._host.clock.wall()
+        schema, now = hosted.partition.applied_schema, self._clock.wall()
         for stream in schema.streams if schema is not None else ():
             known = hosted.partition.readers.streams.get(stream.label)
             if known and (command := due(hosted.store, stream, known, now, self._lifetime, self._retention)):

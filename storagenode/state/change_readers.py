@@ -19,6 +19,10 @@ from trizone.storagenode.state.index_commands import ReadCommand, TouchCommand
 from trizone.storagenode.state.stream_ranges import StreamRanges, load_ranges
 from trizone.storagenode.storage.store import Store, WriteBatch
 
+INDEX: Final = "index"
+REGION: Final = "region"
+STREAM: Final = "stream"
+
 _POSITION = struct.Struct("<Q")
 _FILL = struct.Struct("<BQ")
 _READER: Final = b"reader "
@@ -66,6 +70,23 @@ class Fill(NamedTuple):
     """The last row key scanned. For a region, the full store key of the last item or tombstone."""
 
 
+class Reader(NamedTuple):
+    """One reader of a partition. It needs no change row up to `position`.
+
+    `id` is the index's table id, the region's number or the stream's label. A stream has no `fill`.
+    """
+
+    kind: str
+    id: str
+    position: int
+    fill: Fill | None = None
+
+    @property
+    def name(self) -> bytes:
+        """The reader's name in log entries and stores."""
+        return f"{self.kind} {self.id}".encode()
+
+
 @dataclass(frozen=True)
 class ChangeReaders:
     """The state of all readers of a partition.
@@ -88,6 +109,32 @@ class ChangeReaders:
 
     def __bool__(self) -> bool:
         return bool(self.positions or self.streams)
+
+    @property
+    def all(self) -> list[Reader]:
+        """Every reader, including the streams."""
+        readers = [Reader(STREAM, label, known.trimmed) for label, known in self.streams.items()]
+        for name, position in self.positions.items():
+            kind, _, id_ = name.decode().partition(" ")
+            readers.append(Reader(kind, id_, position, self._fill_of(kind, id_)))
+        return readers
+
+    def _fill_of(self, kind: str, id_: str) -> Fill | None:
+        if kind == INDEX:
+            return self.fills[int(id_)]
+        return self.fills[region_fill(int(id_))] if kind == REGION else None
+
+    @property
+    def needs_items(self) -> bool:
+        """Whether a backfill step is unconfirmed. It names only keys, so a sealed partition must keep its items."""
+        return any(each.fill is not None and each.position < each.fill.position for each in self.all)
+
+    def drained(self, sealed_at: int) -> bool:
+        """Whether no reader needs a partition that was sealed at this position.
+
+        A region that was cut off counts until it leaves the table, because only this partition knows of the gap.
+        """
+        return not self.cut_off and (not self or self.passed >= sealed_at)
 
     @property
     def passed(self) -> int:

@@ -19,6 +19,7 @@ from trizone.dynamo.keys import next_key, prefix_end
 from trizone.dynamo.regions import OWN, region_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.change_readers import ChangeReaders, region_fill, region_reader
+from trizone.storagenode.state.change_slices import ChangeSlice
 from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.regional_commands import Tombstone
 from trizone.storagenode.storage import layout
@@ -50,26 +51,21 @@ class Slice(NamedTuple):
     more: bool
 
 
-def changes_after(store: Store, table: Table, number: int, after: int) -> Slice:
-    """The next local changes and backfilled items for the region with this number. Raises CorruptItem."""
+def rows_for(store: Store, table: Table, number: int, changes: ChangeSlice) -> Slice:
+    """A slice's local changes and backfilled items for the region with this number. Raises CorruptItem."""
     found: list[Row] = []
-    looked = size = 0
-    last = after
-    with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
-        for key, value in rows:
-            position, _ = layout.change_place(key)
-            if (looked >= SLICE_ITEMS or size >= SLICE_BYTES) and position != last:
-                return Slice(found, last, True)
-            change = decode_change(value)
-            if isinstance(change, Change):
-                told = [_told(table, change.key, change.after, position)] if _is_own(change.after) else []
-            else:
-                told = list(_touched(store, table, number, change, position))
-            found += told
-            looked += max(1, len(told))
-            size += len(value) + sum(len(row.body) for row in told)
-            last = position
-    return Slice(found, store.applied().position, False)
+    size = last = 0
+    for position, change in changes.rows:
+        if size >= SLICE_BYTES and position != last:
+            return Slice(found, last, True)
+        if isinstance(change, Change):
+            rows = [_wire_row(table, change.key, change.after, position)] if _is_own(change.after) else []
+        else:
+            rows = list(_touched(store, table, number, change, position))
+        found += rows
+        size += sum(len(row.body) for row in rows)
+        last = position
+    return Slice(found, changes.through, changes.more)
 
 
 def _is_own(stored: bytes) -> bool:
@@ -83,10 +79,10 @@ def _touched(store: Store, table: Table, number: int, touch: Touch, position: in
     for key in touch.keys:
         stored = store.get(key) or store.row(layout.tombstone_key(key))
         if stored is not None:
-            yield _told(table, key, stored, position)
+            yield _wire_row(table, key, stored, position)
 
 
-def _told(table: Table, key: bytes, stored: bytes, position: int) -> Row:
+def _wire_row(table: Table, key: bytes, stored: bytes, position: int) -> Row:
     codec.verify(key, stored)
     header = codec.header_of(stored)
     return Row(
@@ -114,12 +110,6 @@ def next_fill(store: Store, number: int, through: bytes) -> bytes:
             size += len(value)
             last = key
     return encode_touch(region_fill(number), keys, last, done=done)
-
-
-def has_change(store: Store, after: int, to: int) -> bool:
-    """Whether there is a change row above one position and up to another."""
-    with closing(store.rows(layout.change_key(after + 1), layout.change_key(to + 1))) as rows:
-        return next(rows, None) is not None
 
 
 def is_filled(readers: ChangeReaders, number: int, taken: int) -> bool:
@@ -242,7 +232,7 @@ def range_of(store: Store, table: Table, request: storage_pb2.ReadRange, now_ms:
             if len(reply.rows) >= SLICE_ITEMS or size >= SLICE_BYTES:
                 reply.after = reply.rows[-1].key
                 break
-            reply.rows.append(_told(table, key[1:], stored, 0))
+            reply.rows.append(_wire_row(table, key[1:], stored, 0))
             size += len(stored)
     return reply
 

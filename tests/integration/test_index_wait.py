@@ -6,7 +6,7 @@ import uuid
 import pytest
 
 from tests.integration.threaded_services import ThreadedServices
-from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.followers.propagation import IndexSender
 
 INDEX = "by-group"
 
@@ -91,10 +91,10 @@ def table(cluster):
 @pytest.fixture
 def delay_feeds(monkeypatch):
     """Makes index rows leave late, so that a read that does not wait misses them."""
-    send = Propagation._send
+    send = IndexSender._send
 
     def delay(seconds):
-        monkeypatch.setattr(Propagation, "_send", lambda *a: asyncio.get_running_loop().call_later(seconds, send, *a))
+        monkeypatch.setattr(IndexSender, "_send", lambda *a: asyncio.get_running_loop().call_later(seconds, send, *a))
 
     return delay
 

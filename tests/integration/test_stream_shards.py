@@ -9,6 +9,8 @@ import pytest
 from tests.integration.test_streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from tests.integration.threaded_services import WAIT_S, ThreadedServices, client_of
 from trizone.cluster.topology import Topology
+from trizone.storagenode.followers.feed import Consumer
+from trizone.storagenode.followers.reader_loop import ReaderLoop
 from trizone.storagenode.followers.shard_rollover import ShardRollover
 from trizone.storagenode.followers.stream_trimming import StreamTrimming
 
@@ -36,14 +38,16 @@ def is_open(shard):
     return "EndingSequenceNumber" not in shard["SequenceNumberRange"]
 
 
+def rollover(node, lifetime, retention, clock=None):
+    return ShardRollover(clock or node.clock, node.hosted_all, lambda: node.topology, lifetime, retention)
+
+
 def roll(cluster, arn):
     """Close the shards that are open now, and no later ones."""
     count, now = len(shards_of(cluster.streams, arn)), time.time()
 
     def step(node):
-        clock = SimpleNamespace(wall=lambda: now)
-        host = SimpleNamespace(clock=clock, topology=node.topology, hosted_all=node.hosted_all, breathe=node.breathe)
-        cluster.run(ShardRollover(host, 0, DAY).check_all())
+        cluster.run(rollover(node, 0, DAY, SimpleNamespace(wall=lambda: now)).check_all())
 
     return shards_when(cluster, arn, lambda shards: len(shards) >= count + PARTITIONS, step)
 
@@ -117,7 +121,7 @@ def test_shards_from_before_the_upgrade_keep_their_ids_and_iterators(cluster, mo
         arn = arn_of(cluster.client, table)
         early = iterators(cluster.streams, arn)
         for node in cluster.services.nodes:
-            cluster.run(ShardRollover(node, 0, DAY).check_all())
+            cluster.run(rollover(node, 0, DAY).check_all())
         write(cluster, table, 0)
         assert len(shards_of(cluster.streams, arn)) == PARTITIONS
     cluster.client.update_table(TableName=table, DeletionProtectionEnabled=True)
@@ -137,10 +141,11 @@ def test_shards_expire_after_their_records_and_with_their_stream(cluster):
     shards, early = roll(cluster, arn), iterators(streams, arn)[0]
 
     async def age(node, retention):
+        loop = ReaderLoop(node.clock, list, lambda: None)
+        loop.register("stream", Consumer(StreamTrimming, retention=retention))
         for hosted in node.hosted_all():
-            if hosted.serving:
-                StreamTrimming(node, retention).trim(hosted)
-        await ShardRollover(node, DAY, 0).check_all()
+            loop.expire(hosted)
+        await rollover(node, DAY, 0).check_all()
 
     def survivors():
         for node in cluster.services.nodes:

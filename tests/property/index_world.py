@@ -6,7 +6,7 @@ deposed goes on with what it knew. Real parts: partitions, stores, feeds and pro
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 from types import SimpleNamespace
@@ -27,7 +27,7 @@ from trizone.dynamo.table import Index, KeySchema, Table, encode_table
 from trizone.dynamo.values import Item, dump, load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.followers.propagation import Propagation
-from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.followers.reader_loop import ReaderLoop
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.decisions import Propose
 from trizone.storagenode.state.partition import PartitionMachine
@@ -151,24 +151,16 @@ class Node:
         self.topology = TOPOLOGY
         self.leader = leader
         self._world = world
-        self.propagation = Propagation(cast(Any, self), cast(Any, self))
+        self.loop = ReaderLoop(self.clock, list, lambda: None)
+        self.propagation = Propagation(self.loop, self.clock, lambda: self.topology, cast(Any, self))
 
     def submit(self, call: Call, done: Callable[[storage_pb2.Reply | ApiError], None]) -> None:
         message = Message(call, done)
         self._world.network.append(message)
         self._world.messages.append(message)
 
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        return iter((cast(Any, self.leader),))
-
-    def start_work(self, work: Coroutine[Any, Any, None]) -> None:
-        work.close()  # it would wake the partition later: `advance` is called anyway
-
-    def report_soon(self) -> None:
-        pass
-
     def advance(self) -> bool:
-        return self.propagation.advance(cast(Any, self.leader))
+        return self.loop.advance(cast(Any, self.leader))
 
     @property
     def filled(self) -> bool:
@@ -233,7 +225,7 @@ class World:
     def note(self) -> None:
         """Some leader tells its log how far it has come."""
         node = self.dice.choice(self.nodes)
-        node.propagation.note(cast(Any, node.leader))
+        node.loop.tick(cast(Any, node.leader))
 
     def deliver(self) -> None:
         """Some request arrives, out of turn or once more; or it is given up, and may arrive all the same."""

@@ -20,6 +20,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import dump
 from trizone.storagenode.state import regional_reads as reads
 from trizone.storagenode.state.change_readers import region_reader
+from trizone.storagenode.state.change_slices import has_change, read_changes
 from trizone.storagenode.state.index_commands import encode_read
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose
 from trizone.storagenode.state.regional_commands import encode_clock, encode_tombstones
@@ -124,12 +125,14 @@ class RegionWorld:
                 life=own.since, source=1, position=found.rows[-1].position, rows=found.rows
             )
             self.network.append(Sent(name, replica.region, write))
-        elif found.next > cursor and reads.has_change(leader.store, cursor, found.next) and after == found.next:
+        elif found.next > cursor and has_change(leader.store, cursor, found.next) and after == found.next:
             append(leader, encode_read({region_reader(replica.number): found.next}))
 
     def read(self, name: str, number: int, after: int) -> reads.Slice:
         """What a region has for another one. Nothing that came from elsewhere is among it."""
-        found = reads.changes_after(self.regions[name].store, self.tables[name], number, after)
+        found = reads.rows_for(
+            self.regions[name].store, self.tables[name], number, read_changes(self.regions[name].store, after)
+        )
         assert all(row.region == name for row in found.rows), "a change was sent on"
         return found
 

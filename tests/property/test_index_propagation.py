@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from tests.property.index_world import TOPOLOGY, World
 from trizone.cluster.topology import Topology
 from trizone.storagenode.followers import index_feed, propagation
+from trizone.storagenode.state import change_slices
 
 STEPS = 150
 
@@ -21,9 +22,9 @@ def shrink_limits(patch: pytest.MonkeyPatch, dice: Random) -> None:
     request_rows = dice.randint(1, 4)
     patch.setattr(index_feed, "REQUEST_ROWS_MAX", request_rows)
     patch.setattr(index_feed, "WAITING_ROWS_MAX", 3 * request_rows)
-    patch.setattr(propagation, "SLICE_ITEMS", dice.randint(1, 6))
+    patch.setattr(change_slices, "SLICE_ITEMS", dice.randint(1, 6))
     patch.setattr(propagation, "TOUCHED_ROWS", 2)
-    patch.setattr(propagation, "NOTE_ROWS", 4)
+    patch.setattr(propagation, "CHECKPOINT_ITEMS", 4)
 
 
 @settings(deadline=None, max_examples=50, phases=(Phase.explicit, Phase.reuse, Phase.generate))
@@ -47,12 +48,12 @@ def test_change_rows_go_when_the_index_has_them() -> None:
     world.settle()
     assert world.change_rows() > 40
     for node in world.nodes:
-        node.propagation.note(node.leader)  # type: ignore[arg-type]
+        node.loop.tick(node.leader)  # type: ignore[arg-type]
     world.settle()
     assert world.change_rows() == 0
     for node in world.nodes:
         position = len(node.leader.log.entries)
-        node.propagation.note(node.leader)  # type: ignore[arg-type]
+        node.loop.tick(node.leader)  # type: ignore[arg-type]
         assert len(node.leader.log.entries) == position, "an idle partition writes nothing"
 
 
@@ -62,7 +63,7 @@ def test_who_leads_before_it_knows_where_the_index_is_looks_again_once_it_does()
     node = world.nodes[0]
     node.topology = Topology()
     node.advance()
-    assert not list(node.propagation._woken)
+    assert not list(node.loop._woken)
     node.topology = TOPOLOGY
-    node.propagation.wake_all()
-    assert list(node.propagation._woken) == [cast(Any, node.leader)]
+    node.loop.wake_all()
+    assert list(node.loop._woken) == [cast(Any, node.leader)]

@@ -13,7 +13,7 @@ from tests.simulation.scenarios.storm import Features
 from tests.simulation.shape import TRIMMING, Shape
 from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
-from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.followers.propagation import IndexSender
 from trizone.storagenode.log import records
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -165,14 +165,10 @@ def put_after_delete_by_a_stopped_propagator() -> Iterator[None]:
 def backfill_outside_of_the_log() -> Iterator[None]:
     """A new index is filled by sending what the table holds, without entries of the table's own log."""
 
-    def fill(self: Propagation, hosted: HostedReplica, source: Any) -> None:
-        readers, applied = hosted.partition.readers, hosted.partition.applied.position
-        for index, feed in source.feeds.items():
-            if not readers.fills[index].done and source.touched_at.get(index, 0) <= applied:
-                for key, stored in hosted.store.scan(b"", b""):
-                    feed.touch(key, stored, applied, self._route(feed))
-                source.touched_at[index] = hosted.propose(encode_touch(index, [], b"", done=True))
-        self._notice_filled(source, readers)
+    def fill(self: IndexSender, _fill: Any) -> bytes:
+        for key, stored in self.hosted.store.scan(b"", b""):
+            self._queue.touch(key, stored, self.hosted.partition.applied.position, self._route)
+        return encode_touch(self.index_table, [], b"", done=True)
 
-    with patched(Propagation, "_fill", lambda _: fill):
+    with patched(IndexSender, "fill_step", lambda _: fill):
         yield

@@ -13,6 +13,7 @@ from trizone.dynamo.regions import replica_of
 from trizone.dynamo.values import dump
 from trizone.storagenode.state import regional_reads as reads
 from trizone.storagenode.state.change_readers import Fill, region_fill, region_reader
+from trizone.storagenode.state.change_slices import read_changes
 from trizone.storagenode.state.index_commands import encode_read
 from trizone.storagenode.storage import layout
 
@@ -39,7 +40,7 @@ def told(leader: Leader, region: str, after: int = 0) -> list[tuple[bytes, bool,
     """Row key, whether it is a delete, and the writer's region of all changes for another region."""
     rows: list[tuple[bytes, bool, str]] = []
     while True:
-        found = reads.changes_after(leader.store, TABLES[EAST], number(region), after)
+        found = reads.rows_for(leader.store, TABLES[EAST], number(region), read_changes(leader.store, after))
         rows += [(each.key, each.deleted, each.region) for each in found.rows]
         after = found.next
         if not found.more:
@@ -67,7 +68,7 @@ def test_changes_come_in_slices_that_never_cut_a_position(east: Leader) -> None:
         ]
         east.decide(storage_pb2.Request(operation_id=east.position, transact=storage_pb2.Transact(actions=actions)))
     east.apply()
-    first = reads.changes_after(east.store, TABLES[EAST], number(WEST), 0)
+    first = reads.rows_for(east.store, TABLES[EAST], number(WEST), read_changes(east.store, 0))
     assert first.more
     assert len({each.position for each in first.rows}) == 2
     assert len(first.rows) == 2 * (reads.SLICE_ITEMS - 1)
@@ -202,7 +203,7 @@ def test_the_same_items_have_the_same_sum_in_every_region(east: Leader) -> None:
     east.apply()
     sent = 0
     while True:
-        found = reads.changes_after(east.store, TABLES[EAST], number(WEST), sent)
+        found = reads.rows_for(east.store, TABLES[EAST], number(WEST), read_changes(east.store, sent))
         take(west, found.rows, found.next)
         sent = found.next
         if not found.more:

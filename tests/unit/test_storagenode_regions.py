@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Iterator
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -17,8 +17,9 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import made_global, replica_of
-from trizone.storagenode.followers.regions import HOLD_SECONDS, NOTE_SECONDS, WAIT_MS_MAX, Regions
-from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.followers.reader_loop import ReaderLoop
+from trizone.storagenode.followers.region_feed import HOLD_SECONDS, WAIT_MS_MAX
+from trizone.storagenode.followers.regions import CHECKPOINT_SECONDS, Regions
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.change_readers import region_fill, region_reader
 
@@ -56,54 +57,41 @@ class World:
         self.leader = leader or Leader(table=TABLE)
         self.manual = ManualClock()
         self.clock: Clock = self.manual
-        self.slept: list[tuple[float, asyncio.Event]] = []
-        self.tasks: list[asyncio.Task[None]] = []
+        self.timers: list[tuple[float, Any]] = []
         self.replica = SimpleNamespace(epoch=1, may_read=lambda _now: True)
         self.hosted: Any = Hosted(
             partition=self.leader.partition,
             store=self.leader.store,
             replica=self.replica,
             serving=True,
+            dropped=False,
             partition_id=1,
             propose=lambda payload: append(self.leader, payload),
             not_serving=lambda: common_pb2.Refusal(reason=common_pb2.Refusal.NOT_LEADER),
         )
-        self.regions = Regions(self, RETENTION)
+        self.loop = ReaderLoop(self.clock, list, lambda: None)
+        self.regions = Regions(self.loop, self.clock, RETENTION)
 
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        yield self.hosted
+    def call_later(self, seconds: float, callback: Any) -> Any:
+        self.timers.append((seconds, callback))
+        return SimpleNamespace(cancel=lambda: self.timers.remove((seconds, callback)))
 
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        task = asyncio.create_task(work)
-        self.tasks.append(task)
-        return task
-
-    async def breathe(self) -> None:
-        """Others run."""
-
-    async def sleep(self, seconds: float) -> None:
-        awake = asyncio.Event()
-        self.slept.append((seconds, awake))
-        await awake.wait()
-
-    async def wake_all(self) -> None:
-        """All time passes that somebody waits for."""
-        await asyncio.sleep(0)
-        for _, awake in self.slept:
-            awake.set()
-        await asyncio.gather(*self.tasks)
+    def end_waits(self) -> None:
+        for _, callback in list(self.timers):
+            callback()
 
     def read(self, after: int = 0, confirmed: int = 0, wait_ms: int = 100, reader: int = 1) -> Answers:
         answers = Answers()
         read = storage_pb2.ReadChanges(number=NUMBER, after=after, confirmed=confirmed, wait_ms=wait_ms, reader=reader)
         request = storage_pb2.Request(schema_version=self.leader.partition.schema.schema_version, read_changes=read)  # type: ignore[union-attr]
-        self.regions.handle(self.hosted, request, cast(Responder, answers))
+        with patch.object(asyncio, "get_running_loop", lambda: self):
+            self.regions.handle(self.hosted, request, cast(Responder, answers))
         return answers
 
     def write(self, pk: str = "a") -> None:
         self.leader.put(item(pk, 1))
         self.leader.apply()
-        self.regions.wake(self.hosted)
+        self.loop.advance(self.hosted)
 
     def pass_time(self, seconds: float) -> None:
         self.manual.now += seconds
@@ -118,7 +106,7 @@ def world() -> World:
     return World()
 
 
-async def test_what_is_there_is_told_at_once(world: World) -> None:
+def test_what_is_there_is_told_at_once(world: World) -> None:
     world.write()
     (changes,) = world.read().given
     assert [each.key for each in changes.rows] == [key("a", 1)]
@@ -126,37 +114,36 @@ async def test_what_is_there_is_told_at_once(world: World) -> None:
     assert changes.filled
 
 
-async def test_who_finds_nothing_waits_for_the_next_change(world: World) -> None:
+def test_who_finds_nothing_waits_for_the_next_change(world: World) -> None:
     answers = world.read(wait_ms=10 * WAIT_MS_MAX)
-    await asyncio.sleep(0)
     assert answers.given == []
-    assert [seconds for seconds, _ in world.slept] == [WAIT_MS_MAX / 1000]
+    assert [seconds for seconds, _ in world.timers] == [WAIT_MS_MAX / 1000]
     world.write()
     (changes,) = answers.given
     assert [each.key for each in changes.rows] == [key("a", 1)]
-    await world.wake_all()
+    world.end_waits()
     assert len(answers.given) == 1
 
 
-async def test_who_waited_for_a_change_was_not_slow(world: World) -> None:
+def test_who_waited_for_a_change_was_not_slow(world: World) -> None:
     answers = world.read()
     world.pass_time(WAIT_MS_MAX / 1000)
-    await world.wake_all()
+    world.end_waits()
     assert len(answers.given) == 1
     assert answers.received_at == world.manual.now
 
 
-async def test_what_came_from_elsewhere_wakes_nobody(world: World) -> None:
+def test_what_came_from_elsewhere_wakes_nobody(world: World) -> None:
     answers = world.read()
     take(world.leader, [row(key("w", 1), b"{}", make_stamp(NOW_MS, 1), WEST, 1)], 1)
-    world.regions.wake(world.hosted)
+    world.loop.advance(world.hosted)
     assert answers.given == []
-    await world.wake_all()
+    world.end_waits()
     (changes,) = answers.given
     assert (list(changes.rows), changes.next) == ([], world.leader.position)
 
 
-async def test_of_two_that_read_one_is_told_to_stand_by_until_the_other_falls_silent(world: World) -> None:
+def test_of_two_that_read_one_is_told_to_stand_by_until_the_other_falls_silent(world: World) -> None:
     world.write()
     assert not world.read(reader=1).given[0].busy
     assert world.read(reader=2).given[0].busy
@@ -169,7 +156,7 @@ async def test_of_two_that_read_one_is_told_to_stand_by_until_the_other_falls_si
     assert world.read(reader=1).given[0].busy
 
 
-async def test_who_stands_by_is_told_when_the_region_is_filled() -> None:
+def test_who_stands_by_is_told_when_the_region_is_filled() -> None:
     leader = Leader(table=msgspec.structs.replace(made_global(TABLE_ALONE, EAST, 1), id=7))
     leader.put(item("a", 1))
     leader.apply()
@@ -184,9 +171,9 @@ async def test_who_stands_by_is_told_when_the_region_is_filled() -> None:
     assert told.filled
 
 
-async def test_progress_is_noted_now_and_then_and_only_where_rows_go(world: World) -> None:
+def test_progress_is_noted_now_and_then_and_only_where_rows_go(world: World) -> None:
     begin = world.cursor
-    world.pass_time(NOTE_SECONDS)
+    world.pass_time(CHECKPOINT_SECONDS + 0.01)
     world.read(confirmed=world.leader.position, wait_ms=0)
     assert world.cursor == begin, "there is nothing to let go"
     world.write("a")
@@ -197,15 +184,15 @@ async def test_progress_is_noted_now_and_then_and_only_where_rows_go(world: Worl
     second = world.leader.position
     world.read(after=second, confirmed=second, wait_ms=0)
     assert world.cursor == first, "not so soon again"
-    world.pass_time(NOTE_SECONDS)
+    world.pass_time(CHECKPOINT_SECONDS + 0.01)
     world.read(after=second, confirmed=second, wait_ms=0)
     assert world.cursor == second
-    world.pass_time(NOTE_SECONDS)
+    world.pass_time(CHECKPOINT_SECONDS + 0.01)
     world.read(confirmed=second + 100, wait_ms=0)
     assert world.cursor == second, "nobody confirms what is not there"
 
 
-async def test_a_region_that_has_read_everything_is_filled_on() -> None:
+def test_a_region_that_has_read_everything_is_filled_on() -> None:
     leader = Leader(table=msgspec.structs.replace(made_global(TABLE_ALONE, EAST, 1), id=7))
     for n in range(300):
         leader.put(item("a", n))
@@ -215,9 +202,9 @@ async def test_a_region_that_has_read_everything_is_filled_on() -> None:
     after, found = 0, []
     for _ in range(10):
         answers = world.read(after=after, confirmed=after)
-        world.regions.wake(world.hosted)
+        world.loop.advance(world.hosted)
         if not answers.given:
-            await world.wake_all()
+            world.end_waits()
         (changes,) = answers.given
         found += [each.key for each in changes.rows]
         after = changes.next
@@ -230,34 +217,34 @@ async def test_a_region_that_has_read_everything_is_filled_on() -> None:
 TABLE_ALONE = msgspec.structs.replace(TABLE, region="", origins=(), replicas=())
 
 
-async def test_whoever_loses_the_lead_sends_those_who_wait_elsewhere(world: World) -> None:
+def test_whoever_loses_the_lead_sends_those_who_wait_elsewhere(world: World) -> None:
     answers = world.read()
     world.hosted.serving = False
-    world.regions.wake(world.hosted)
+    world.loop.advance(world.hosted)
     assert [each.reason for each in answers.given] == [common_pb2.Refusal.NOT_LEADER]
     assert [each.reason for each in world.read().given] == [common_pb2.Refusal.NOT_LEADER]
-    await world.wake_all()
+    world.end_waits()
 
 
-async def test_a_region_that_takes_nothing_for_too_long_is_cut_off(world: World) -> None:
+def test_a_region_that_takes_nothing_for_too_long_is_cut_off(world: World) -> None:
     world.write()
     hosted = world.hosted
     behind = NOW_MS / 1000 - world.clock.wall()
     world.manual.now += behind + RETENTION - 1
-    world.regions.cut_off(hosted)
+    world.loop.expire(hosted)
     assert world.cursor
     world.pass_time(2)
-    world.regions.cut_off(hosted)
+    world.loop.expire(hosted)
     assert READER not in world.leader.partition.readers.positions
     assert world.read().given[0].cut_off
 
 
-async def test_what_was_taken_late_from_elsewhere_cuts_nobody_off(world: World) -> None:
+def test_what_was_taken_late_from_elsewhere_cuts_nobody_off(world: World) -> None:
     """The link from there was down for long: its changes are old, and have been here for a moment."""
     old = make_stamp(NOW_MS - int(2 * RETENTION * 1000), 0)
     take(world.leader, [row(key("w", 1), b"{}", old, WEST, 1)], 1)
     world.manual.now += NOW_MS / 1000 - world.clock.wall()
-    world.regions.cut_off(world.hosted)
+    world.loop.expire(world.hosted)
     assert world.cursor
 
 
@@ -269,7 +256,7 @@ def ask(world: World, **operation: Any) -> Any:
     return answer
 
 
-async def test_an_idle_partition_moves_its_clock_when_asked(world: World) -> None:
+def test_an_idle_partition_moves_its_clock_when_asked(world: World) -> None:
     world.manual.now += NOW_MS / 1000 + 50 - world.clock.wall()
     settle_ms = NOW_MS + 40_000
     ask(world, read_region=storage_pb2.ReadRegion(number=NUMBER, settle_ms=settle_ms))
@@ -279,7 +266,7 @@ async def test_an_idle_partition_moves_its_clock_when_asked(world: World) -> Non
     assert world.leader.partition.applied.stamp <= make_stamp(NOW_MS + 50_000, 0), "never beyond its own"
 
 
-async def test_tombstones_go_up_to_a_stamp(world: World) -> None:
+def test_tombstones_go_up_to_a_stamp(world: World) -> None:
     world.write("a")
     world.leader.delete("a", 1)
     world.leader.apply()

@@ -1,0 +1,46 @@
+"""Assembles the reader loop and its consumers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.topology import Topology
+from trizone.storagenode.followers.feed import Consumer
+from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.followers.reader_loop import ReaderLoop
+from trizone.storagenode.followers.regions import Regions
+from trizone.storagenode.followers.shard_rollover import ShardRollover
+from trizone.storagenode.followers.stream_trimming import StreamTrimming
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.change_readers import STREAM
+
+
+class Followers:
+    """Everything on a node that follows change rows. `report` asks for an early report to auto-admin."""
+
+    def __init__(
+        self,
+        settings: StorageNodeSettings,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        topology: Callable[[], Topology],
+        requests: Executor,
+        report: Callable[[], None],
+    ) -> None:
+        self.loop = ReaderLoop(clock, replicas, report)
+        self.indexes = Propagation(self.loop, clock, topology, requests)
+        self.regions = Regions(self.loop, clock, settings.region_retention)
+        self.loop.register(STREAM, Consumer(StreamTrimming, retention=settings.stream_retention))
+        self._rollover = ShardRollover(
+            clock, replicas, topology, settings.stream_shard_seconds, settings.stream_retention
+        )
+
+    async def run(self) -> None:
+        """Follow changes until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.loop.run())
+            group.create_task(self._rollover.run())

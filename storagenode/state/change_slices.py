@@ -1,0 +1,45 @@
+"""Reads a partition's change rows in slices that keep the event loop responsive."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import Final, NamedTuple
+
+from trizone.dynamo.change import ChangeRow, Touch, decode_change
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import Store
+
+SLICE_ITEMS: Final = 128
+"""Changed or backfilled items in one slice: about 5 ms."""
+SLICE_BYTES: Final = 512 << 10
+
+
+class ChangeSlice(NamedTuple):
+    """Change rows with their positions. With the earlier slices, they cover the log up to `through`."""
+
+    rows: list[tuple[int, ChangeRow]]
+    items: int
+    through: int
+    more: bool
+
+
+def read_changes(store: Store, after: int) -> ChangeSlice:
+    """The next slice above a position. The rows of one position stay together. Raises CorruptItem."""
+    found: list[tuple[int, ChangeRow]] = []
+    items = size = 0
+    with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
+        for key, row in rows:
+            position, _ = layout.change_place(key)
+            if (items >= SLICE_ITEMS or size >= SLICE_BYTES) and position != found[-1][0]:
+                return ChangeSlice(found, items, found[-1][0], True)
+            change = decode_change(row)
+            found.append((position, change))
+            items += len(change.keys) if isinstance(change, Touch) else 1
+            size += len(row)
+    return ChangeSlice(found, items, store.applied().position, False)
+
+
+def has_change(store: Store, after: int, to: int) -> bool:
+    """Whether there is a change row above one position and up to another."""
+    with closing(store.rows(layout.change_key(after + 1), layout.change_key(to + 1))) as rows:
+        return next(rows, None) is not None
