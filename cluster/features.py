@@ -39,6 +39,9 @@ class Feature(IntEnum):
     THROTTLING = 5
     """Nodes report usage and throttle requests. A table's record holds its throttling and Contributor Insights."""
 
+    MULTI_WRITES = 6
+    """Routers send the `Writes` message, for which leaders propose a WRITES entry."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -52,8 +52,8 @@ class ItemHeader(NamedTuple):
     position: int
 
 
-def encode(key: bytes, body: bytes, header: ItemHeader) -> bytes:
-    """The stored bytes of the item at the row key `key`."""
+def encode(key: bytes, body: bytes, header: tuple[int, int, int, int, int]) -> bytes:
+    """The stored bytes of the item at the row key `key`. `header` is an `ItemHeader` or, faster, a plain tuple."""
     head = _HEADER.pack(VERSION, *header)
     return b"".join((head, _CRC.pack(_checksum(head, key, body)), body))
 

@@ -203,7 +203,7 @@ class StorageNode:
         )
         reads = ReadHandler(self.clock, self.tasks, self.is_busy, self.regions, self.propagation)
         writes = WriteHandler(self.clock, self.tasks, LogReader(self.log, seams.executor), self.pressure)
-        self.dispatcher = Dispatcher(self.replicas.get, reads, writes, self.space)
+        self.dispatcher = Dispatcher(self.replicas.get, reads, writes, self.space, self.tasks)
         self.replicas.before_drop = self._catalog_writer.saved
         for found in recovered.replicas.values():
             self.replicas.recover(found, self.topology)
@@ -533,8 +533,7 @@ class StorageNode:
         if batch.cluster_id != self.identity.cluster_id:
             refuse_stranger(batch, connection)
             return
-        self.requests += len(batch.requests) + sum(len(group.operation_ids) for group in batch.groups)
-        self.dispatcher.dispatch(batch, connection)
+        self.requests += self.dispatcher.dispatch(batch, connection)
 
 
 def _cancel(task: asyncio.Task[None] | None) -> None:

@@ -9,7 +9,6 @@ from google.protobuf.message import Message
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.protobuf import before_bytes, number_field
-from trizone.cluster.requests.messages import requests_of
 from trizone.cluster.sender import Sender
 from trizone.cluster.transport import Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -55,6 +54,8 @@ class RouterConnection:
     def reply(self, responder: Responder, result: int, *content: bytes) -> None:
         """Send a reply with the next batch: field `result` of it is the serialized message `content`."""
         head = number_field(_ID, responder.id)
+        if responder.count:
+            head += number_field(storage_pb2.Reply.COUNT_FIELD_NUMBER, responder.count)
         seconds = self._clock.boottime() - responder.received_at
         if seconds >= TELL_SECONDS:
             head += number_field(_NODE_MS, int(seconds * 1000))
@@ -82,22 +83,27 @@ class RouterConnection:
 class Responder:
     """Sends the reply to one request."""
 
-    __slots__ = ("_connection", "_request", "id", "received_at")
+    __slots__ = ("_request", "connection", "count", "id", "received_at")
 
     def __init__(self, connection: RouterConnection, request: storage_pb2.Request) -> None:
-        self._connection = connection
+        self.connection = connection
         self._request = request
         self.id = request.id
+        self.count = request.count
         self.received_at = connection.received_at
 
-    def write(self, reply: Result | storage_pb2.GroupReply | storage_pb2.Failure) -> None:
+    def for_part(self, request: storage_pb2.Request) -> Responder:
+        """The responder of one request out of this group."""
+        responder = Responder(self.connection, request)
+        responder.received_at = self.received_at
+        return responder
+
+    def write(self, reply: Result | storage_pb2.Failure) -> None:
         """Answer a write."""
         if isinstance(reply, storage_pb2.WriteReply):
             self._reply(storage_pb2.Reply.WRITE_FIELD_NUMBER, reply)
         elif isinstance(reply, storage_pb2.TransactReply):
             self._reply(storage_pb2.Reply.TRANSACT_FIELD_NUMBER, reply)
-        elif isinstance(reply, storage_pb2.GroupReply):
-            self._reply(storage_pb2.Reply.GROUP_FIELD_NUMBER, reply)
         else:
             self._reply(storage_pb2.Reply.FAILURE_FIELD_NUMBER, reply)
 
@@ -113,7 +119,7 @@ class Responder:
         """Answer a query with a page's `items` and metadata."""
         content = reply.SerializeToString()
         number = storage_pb2.Reply.QUERY_FIELD_NUMBER
-        self._connection.reply(self, number, content, before_bytes(_ITEMS, len(items)), items)
+        self.connection.reply(self, number, content, before_bytes(_ITEMS, len(items)), items)
 
     def stream(self, reply: storage_pb2.StreamReply) -> None:
         """Answer a read of a stream."""
@@ -155,38 +161,4 @@ class Responder:
         }
 
     def _reply(self, result: int, message: Message) -> None:
-        self._connection.reply(self, result, message.SerializeToString())
-
-
-class GroupResponder(Responder):
-    """Sends the replies of a write group."""
-
-    __slots__ = ("_group",)
-
-    def __init__(self, connection: RouterConnection, group: storage_pb2.WriteGroup) -> None:
-        self._connection = connection
-        self._group = group
-        self.id = group.first_id
-        self.received_at = connection.received_at
-
-    def refuse(self, refusal: common_pb2.Refusal) -> None:
-        """Refuse every write of the group."""
-        for _, responder in self.each():
-            responder.refuse(refusal)
-
-    def each(self) -> Iterator[tuple[storage_pb2.Request, Responder]]:
-        """The writes as requests of their own."""
-        for request in requests_of(self._group):
-            responder = Responder(self._connection, request)
-            responder.received_at = self.received_at
-            yield request, responder
-
-    def description(self, result: int, seconds: float) -> dict[str, object]:  # noqa: ARG002
-        """Describe the group for the log, with all its request ids."""
-        return {
-            "request_id": " ".join(self._group.request_ids),
-            "operation": "group",
-            "partition": self._group.partition,
-            "result": "write",
-            "node_ms": int(seconds * 1000),
-        }
+        self.connection.reply(self, result, message.SerializeToString())

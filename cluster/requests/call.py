@@ -20,11 +20,10 @@ NodeOperation: TypeAlias = (
     | storage_pb2.Statistics
     | storage_pb2.IndexWrite
     | storage_pb2.ReadStream
-    | storage_pb2.Transact
+    | storage_pb2.Writes
     | storage_pb2.Prepare
     | storage_pb2.Finish
     | storage_pb2.TransactGet
-    | storage_pb2.Batch
     | storage_pb2.RegionalWrite
     | storage_pb2.ReadChanges
     | storage_pb2.ReadRegion

@@ -16,6 +16,7 @@ from itertools import count
 from typing import Protocol, TypeAlias
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, reads_changes
 from trizone.cluster.requests.lane import Lane
@@ -206,11 +207,23 @@ class Executor:
             request.epoch = self._routes.epoch(request.partition.id)
         lane.submit(request)
 
+    def _enabled(self, feature: Feature) -> bool:
+        return self._catalog.topology.enabled(feature)
+
     def _open(self, node: int) -> Lane | None:
         place = self._catalog.topology.node(node)
         if place is None or self._closed:
             return None
-        lane = Lane(node, place.address, self._cluster_id, self._transport, self._clock, self._replied, self._broken)
+        lane = Lane(
+            node,
+            place.address,
+            self._cluster_id,
+            self._transport,
+            self._clock,
+            self._replied,
+            self._broken,
+            self._enabled,
+        )
         self._lanes[node] = lane
         return lane
 
@@ -249,8 +262,8 @@ class Executor:
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
         self._routes.heard(lane.node)
         for reply in batch.replies:
-            if reply.HasField("group"):
-                for each in replies_to_group(reply, lane.unanswered):
+            if reply.count:
+                for each in replies_to_group(reply):
                     self._answered(lane, each)
             else:
                 self._answered(lane, reply)

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from google.protobuf.message import DecodeError
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.features import Feature
 from trizone.cluster.requests.messages import PendingRequest, gathers, message_of, reads
 from trizone.cluster.sender import Sender
 from trizone.cluster.transport import Stream, Transport, TransportError
@@ -42,7 +43,7 @@ class Lane:
     """One stream to one node, from its opening to its break. A broken lane is thrown away.
 
     `replied(lane, replies)` is called from the lane's task; `broken(lane)` also from within `submit`, once, unless
-    `close` came first.
+    `close` came first. `enabled(feature)` checks the cluster's feature level.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Lane:
         clock: Clock,
         replied: Callable[[Lane, storage_pb2.ReplyBatch], None],
         broken: Callable[[Lane], None],
+        enabled: Callable[[Feature], bool],
     ) -> None:
         self.node = node
         self.waiting: list[PendingRequest] = []
@@ -65,6 +67,7 @@ class Lane:
         self._transport = transport
         self._clock = clock
         self._replied = replied
+        self._enabled = enabled
         self._broken: Callable[[Lane], None] | None = broken
         self._writes: list[int] = []  # ids of gathered writes that were sent; the last of them may be unanswered
         self._writes_sent_at = 0.0
@@ -180,7 +183,8 @@ class Lane:
         if not requests:
             return []
         now = self._clock.boottime()
-        message = message_of(self._cluster_id, requests, self._last_id + 1, now)
+        multi_writes = self._enabled(Feature.MULTI_WRITES)
+        message = message_of(self._cluster_id, requests, self._last_id + 1, now, multi_writes=multi_writes)
         if len(message.data) > BATCH_BYTES_MAX and len(requests) > 1:
             half = len(requests) // 2
             return self._serialized(requests[:half]) + self._serialized(requests[half:])

@@ -10,15 +10,15 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
-from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.call import Call, NodeOperation
+from trizone.cluster.requests.older_writes import older_message
 from trizone.cluster.requests.routing import RetryCounts
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 
-GROUP_BYTES_MAX: Final = 128 << 10
-"""The limit on a group's item bytes: a group becomes one log entry, which cannot be split."""
 GROUP_WRITES_MAX: Final = 100
 """A retry scans the whole group, so groups stay small."""
 
@@ -27,7 +27,6 @@ _GATHERED: Final = frozenset(
         storage_pb2.Put,
         storage_pb2.Update,
         storage_pb2.Delete,
-        storage_pb2.Transact,
         storage_pb2.Prepare,
         storage_pb2.Finish,
     }
@@ -48,6 +47,7 @@ _FIELDS: Final = {
     storage_pb2.Prepare: "prepare",
     storage_pb2.Finish: "finish",
     storage_pb2.TransactGet: "transact_get",
+    storage_pb2.Writes: "writes",
     storage_pb2.Batch: "batch",
     storage_pb2.RegionalWrite: "regional_write",
     storage_pb2.ReadChanges: "read_changes",
@@ -81,7 +81,8 @@ class Message(NamedTuple):
 
 def gathers(call: Call) -> bool:
     """Whether the call is held while writes are in flight. Batches are not: they already carry many writes."""
-    return type(call.operation) in _GATHERED
+    operation = call.operation
+    return operation.atomic if type(operation) is storage_pb2.Writes else type(operation) in _GATHERED
 
 
 def reads(call: Call) -> bool:
@@ -89,9 +90,14 @@ def reads(call: Call) -> bool:
     return type(call.operation) in _READS
 
 
-def message_of(cluster_id: str, requests: Sequence[PendingRequest], first_id: int, now: float) -> Message:
-    """One message with these requests, whose ids count up from `first_id`. `now`: boottime, seconds."""
-    alone, groups = _together(requests)
+def message_of(
+    cluster_id: str, requests: Sequence[PendingRequest], first_id: int, now: float, *, multi_writes: bool = True
+) -> Message:
+    """One message with these requests, whose ids count up from `first_id`. `now`: boottime, seconds.
+
+    `multi_writes`: every node reads `Writes`.
+    """
+    alone, groups = _together(requests) if multi_writes else (requests, [])
     batch = storage_pb2.RequestBatch(cluster_id=cluster_id)
     add = batch.requests.add
     for id_, request in enumerate(alone, first_id):
@@ -105,11 +111,14 @@ def message_of(cluster_id: str, requests: Sequence[PendingRequest], first_id: in
         sent.deadline_ms = max(1, int((request.deadline - now) * 1000))
         sent.operation_id = call.operation_id
         sent.request_id = call.request_id
-        getattr(sent, _FIELDS[type(call.operation)]).CopyFrom(call.operation)
+        operation: NodeOperation | storage_pb2.Transact | storage_pb2.Batch = call.operation
+        if not multi_writes and isinstance(operation, storage_pb2.Writes):
+            operation = older_message(operation)
+        getattr(sent, _FIELDS[type(operation)]).CopyFrom(operation)
     id_ = first_id + len(alone)
     for group in groups:
-        group.fill(batch.groups.add(), id_)
-        id_ += len(group.requests)
+        group.fill(add(), id_)
+        id_ += len(group)
     in_order = chain(alone, *[group.requests for group in groups])
     return Message(batch.SerializeToString(), dict(enumerate(in_order, first_id)))
 
@@ -121,13 +130,13 @@ def _together(requests: Sequence[PendingRequest]) -> tuple[list[PendingRequest],
     open_groups: dict[int, _Group] = {}  # by partition
     for request in requests:
         write = request.call.operation
-        if isinstance(write, storage_pb2.Put | storage_pb2.Update) and _is_plain(write, request.call.table):
+        if isinstance(write, _Write) and request.call.operation_id and _is_plain(write, request.call.table):
             size = write.size if isinstance(write, storage_pb2.Put) else len(write.values)
             group = open_groups.get(request.partition.id)
             if group is None or not group.has_room(size):
                 group = open_groups[request.partition.id] = _Group(request)
                 groups.append(group)
-            if group.take(write, size, request):
+            if group.add(write, size, request):
                 continue
         alone.append(request)
     together = [group for group in groups if len(group) > 1]
@@ -173,7 +182,7 @@ class _Group:
         """Whether a write of this size fits."""
         return self._size + size <= GROUP_BYTES_MAX and len(self._keys) < GROUP_WRITES_MAX
 
-    def take(self, write: _Write, size: int, request: PendingRequest) -> bool:
+    def add(self, write: _Write, size: int, request: PendingRequest) -> bool:
         """Add a write if it is compatible with the group and its item is not in it yet."""
         key = write.key
         if request.epoch != self._epoch or request.call.table is not self._table or key in self._keys:
@@ -188,53 +197,41 @@ class _Group:
         self._size += size
         return True
 
-    def fill(self, group: storage_pb2.WriteGroup, first_id: int) -> None:
-        """Write the group into a message."""
+    def fill(self, sent: storage_pb2.Request, first_id: int) -> None:
+        """Write the group into a request. It has no deadline, which writes do not use."""
         requests = self.requests
-        group.first_id = first_id
-        group.partition = requests[0].partition.id
-        group.table = self._table.id
-        group.epoch = self._epoch
-        group.schema_version = self._table.schema_version
-        group.operation_ids.extend([each.call.operation_id for each in requests])
-        group.request_ids.extend([each.call.request_id for each in requests])
-        group.keys.extend([put.key for put in self._puts])
-        group.items.extend([put.item for put in self._puts])
-        group.sizes.extend([put.size for put in self._puts])
-        group.updates.extend(self._updates)
+        sent.id = first_id
+        sent.count = len(requests)
+        sent.partition = requests[0].partition.id
+        sent.table = self._table.id
+        sent.epoch = self._epoch
+        sent.schema_version = self._table.schema_version
+        sent.request_id = " ".join([each.call.request_id for each in requests])
+        writes = sent.writes
+        writes.operation_ids.extend([each.call.operation_id for each in requests])
+        if self._puts:
+            writes.keys.extend([put.key for put in self._puts])
+            writes.items.extend([put.item for put in self._puts])
+            writes.sizes.extend([put.size for put in self._puts])
+        if self._updates:
+            writes.keys.extend([update.key for update in self._updates])
+            add = writes.actions.add
+            for update in self._updates:
+                add().update.CopyFrom(update)
 
 
-def requests_of(group: storage_pb2.WriteGroup) -> Iterator[storage_pb2.Request]:
-    """Expand a group into single requests. They have no deadline, which writes do not use."""
-    puts = [
-        storage_pb2.Request(put=storage_pb2.Put(key=key, item=item, size=size))
-        for key, item, size in zip(group.keys, group.items, group.sizes, strict=True)
-    ]
-    updates = [storage_pb2.Request(update=update) for update in group.updates]
-    members = zip(puts + updates, group.operation_ids, group.request_ids, strict=True)
-    for id_, (request, operation_id, request_id) in enumerate(members, group.first_id):
-        request.id = id_
-        request.partition = group.partition
-        request.table = group.table
-        request.epoch = group.epoch
-        request.schema_version = group.schema_version
-        request.operation_id = operation_id
-        request.request_id = request_id
-        yield request
-
-
-def replies_to_group(reply: storage_pb2.Reply, requests: dict[int, PendingRequest]) -> Iterator[storage_pb2.Reply]:
-    """Expand a group's reply into one reply per write."""
-    first_update = reply.id + len(reply.group.old_sizes) - len(reply.group.new_sizes)
-    for id_, old_size in enumerate(reply.group.old_sizes, reply.id):
-        request = requests.get(id_)
-        if request is not None:
-            operation = request.call.operation
-            if isinstance(operation, storage_pb2.Put):
-                new_size = operation.size
-            else:
-                new_size = reply.group.new_sizes[id_ - first_update]
-            each = storage_pb2.Reply()  # setting fields one by one is twice as fast as the constructor
-            each.id, each.node_ms = id_, reply.node_ms
-            each.write.old_size, each.write.new_size = old_size, new_size
-            yield each
+def replies_to_group(reply: storage_pb2.Reply) -> Iterator[storage_pb2.Reply]:
+    """Expand a group's reply into one reply per write. A refusal or failure of the whole group applies to each."""
+    all_writes, node_ms = reply.transact, reply.node_ms
+    old_sizes, new_sizes = all_writes.old_sizes[:], all_writes.new_sizes[:]
+    for index, id_ in enumerate(range(reply.id, reply.id + reply.count)):
+        each = storage_pb2.Reply()  # setting fields one by one is twice as fast as the constructor
+        each.id, each.node_ms = id_, node_ms
+        if old_sizes:
+            write = each.write
+            write.old_size, write.new_size = old_sizes[index], new_sizes[index]
+        else:
+            result = all_writes.results[index] if all_writes.results else reply
+            kind = result.WhichOneof("result")
+            getattr(each, kind).CopyFrom(getattr(result, kind))
+        yield each

@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 import msgspec
 import orjson
 
+from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import write_units
@@ -149,12 +150,16 @@ def _grouped(places: list[_WriteTarget], topology: Topology) -> list[list[_Write
 
 
 def _call(group: list[_WriteTarget], context: RequestContext) -> Call:
-    """The call for one group. A group of one is sent as a single write."""
+    """The call for one group. A group of one is sent as a single write.
+
+    A member has the same operation id in any group, so a batch that is regrouped after a split writes nothing twice.
+    """
     first, write = group[0], group[0].write
-    operation: storage_pb2.Put | storage_pb2.Delete | storage_pb2.Batch
+    operation: storage_pb2.Put | storage_pb2.Delete | storage_pb2.Writes
     if len(group) > 1:
-        operation = storage_pb2.Batch(
+        operation = storage_pb2.Writes(
             keys=[place.row for place in group],
+            operation_ids=[context.operation_id(place.index) for place in group],
             items=[dump(place.write.item) if place.write.put else b"" for place in group],
             sizes=[place.write.size for place in group],
         )
@@ -183,6 +188,8 @@ def _by_member(
 
 def _of_group(group: list[_WriteTarget], result: storage_pb2.Reply | ApiError, *, counted: bool) -> Sequence[_Result]:
     if isinstance(result, ApiError) or not result.HasField("transact"):
+        if len(group) > 1 and not isinstance(result, ApiError) and result.HasField("write"):
+            raise StalePlanError  # this answers only the first member: an earlier try was above our feature level
         return [result] * len(group)
     if not (old_sizes := result.transact.old_sizes):
         return result.transact.results

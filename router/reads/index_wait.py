@@ -32,8 +32,7 @@ _WRITES: Final = frozenset(
         storage_pb2.Put,
         storage_pb2.Update,
         storage_pb2.Delete,
-        storage_pb2.Batch,
-        storage_pb2.Transact,
+        storage_pb2.Writes,
         storage_pb2.Finish,
     }
 )

@@ -17,6 +17,7 @@ from hashlib import blake2b
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
 from trizone.cluster.requests.call import Call, NodeOperation, PartitionSplitError
+from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.settlement import finish
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progress, unavailable
@@ -133,7 +134,7 @@ class Coordinator:
         return row_in_the_way(await self._executor.call(ledger_call(table, update, operation_id)))
 
     async def _at_once(self, part: Part[TransactionAction]) -> Done | Replayed:
-        operation = storage_pb2.Transact(
+        operation = atomic_writes(
             actions=[member.action for member in part.members],
             transaction=self._identity.transaction if self._identity.token else b"",
             payload=self._identity.payload,

@@ -7,7 +7,7 @@ from typing import Protocol, TypeAlias
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.state.decisions import Result
 
-WriteResult: TypeAlias = Result | storage_pb2.GroupReply | storage_pb2.Failure
+WriteResult: TypeAlias = Result | storage_pb2.Failure
 
 
 class WriteResponder(Protocol):

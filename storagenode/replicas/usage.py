@@ -5,7 +5,6 @@ Counted where the item is known, on the replica that answered; a write counts wh
 
 from __future__ import annotations
 
-from itertools import chain
 from typing import Final
 
 from trizone.cluster.wire import storage_pb2
@@ -14,6 +13,11 @@ from trizone.storagenode.state.decisions import Result
 
 CONDITION_FAILED: Final = "ConditionalCheckFailedException"
 CONFLICT: Final = "TransactionConflictException"
+
+
+def is_batch(request: storage_pb2.Request) -> bool:
+    """Whether the request holds several writes that succeed or fail independently."""
+    return not request.writes.atomic if request.HasField("writes") else request.HasField("batch")
 
 
 class Usage:
@@ -54,10 +58,6 @@ class Usage:
         self.read_units += units if consistent else units / 2
         self.returned_items += reply.count
 
-    def wrote_group(self, group: storage_pb2.WriteGroup, reply: storage_pb2.GroupReply) -> None:
-        """A group of writes was proposed."""
-        self.write_units += sum(map(write_units, reply.old_sizes, chain(group.sizes, reply.new_sizes)))
-
     def wrote(self, request: storage_pb2.Request, reply: Result) -> None:
         """A write was proposed."""
         if isinstance(reply, storage_pb2.WriteReply):
@@ -66,8 +66,9 @@ class Usage:
                 self.write_units += sum(local)
             return
         if reply.old_sizes:
-            self.write_units += sum(map(write_units, reply.old_sizes, request.batch.sizes))
-        units = write_units if request.HasField("batch") else transactional_write_units
+            self.write_units += sum(map(write_units, reply.old_sizes[:], reply.new_sizes[:]))
+            return
+        units = write_units if is_batch(request) else transactional_write_units
         for result in reply.results:
             if result.HasField("failure"):
                 self._refused(result.failure)

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import chain
 
+from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import GroupResponder, Responder, RouterConnection
+from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.serving.reads import READS, ReadHandler
 from trizone.storagenode.serving.refusals import found_damaged, mismatch, refuse_damaged
+from trizone.storagenode.serving.separate_writes import SeparateWrites
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.tasks import Tasks
 
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NO_SUCH_PARTITION = common_pb2.Refusal(reason=common_pb2.Refusal.NO_SUCH_PARTITION)
@@ -22,34 +27,36 @@ class Dispatcher:
     """Checks each request against its replica, then passes it to the read or the write path."""
 
     def __init__(
-        self, find: Callable[[int], HostedReplica | None], reads: ReadHandler, writes: WriteHandler, space: DiskSpace
+        self,
+        find: Callable[[int], HostedReplica | None],
+        reads: ReadHandler,
+        writes: WriteHandler,
+        space: DiskSpace,
+        tasks: Tasks,
     ) -> None:
         """`find(partition)` returns this node's replica of the partition."""
         self._find = find
         self._reads = reads
         self._writes = writes
         self._space = space
+        self._tasks = tasks
 
-    def dispatch(self, batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
-        """Answer or start every request. Each partition proposes its writes together."""
+    def dispatch(self, batch: storage_pb2.RequestBatch, connection: RouterConnection) -> int:
+        """Answer or start every request, and return their number. Each partition proposes its writes together."""
         find = self._find
         gathered: dict[HostedReplica, None] = {}
-        for request in batch.requests:
+        calls = 0
+        for request in _requests(batch):
             responder = Responder(connection, request)
+            calls += responder.count or 1
             hosted = find(request.partition)
             if hosted is None:
                 responder.refuse(_NO_SUCH_PARTITION)
             elif self.handle(hosted, request, responder):
                 gathered[hosted] = None
-        for group in batch.groups:
-            group_responder = GroupResponder(connection, group)
-            hosted = find(group.partition)
-            if hosted is None:
-                group_responder.refuse(_NO_SUCH_PARTITION)
-            elif self._handle_group(hosted, group, group_responder):
-                gathered[hosted] = None
         for hosted in gathered:
             hosted.propose_gathered()
+        return calls
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
         """Answer a request or queue its proposal. Returns True if `propose_gathered` must be called."""
@@ -66,27 +73,25 @@ class Dispatcher:
         else:
             try:
                 if not reads:
-                    return self._writes.write(hosted, request, responder)
+                    queued = self._writes.write(hosted, request, responder)
+                    return queued if isinstance(queued, bool) else self._separately(hosted, request, responder)
                 self._reads.read(hosted, kind, request, responder)
             except (CorruptItem, StoreBroken) as error:
+                if request.writes.operation_ids:  # only the write that hits the damage reports it
+                    return self._separately(hosted, request, responder)
                 found_damaged(hosted, error, responder)
         return False
 
-    def _handle_group(self, hosted: HostedReplica, group: storage_pb2.WriteGroup, responder: GroupResponder) -> bool:
-        if self._writes.write_together(hosted, group, responder):
-            return True
-        gathered = [self.handle(hosted, request, each) for request, each in responder.each()]
-        return any(gathered)
+    def _separately(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+        handle = partial(self.handle, hosted)
+        return SeparateWrites(request, responder, handle, hosted.propose_gathered, self._tasks).start()
 
 
 def refuse_stranger(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
     """Refuse the requests of a router from another cluster."""
-    for responder in _responders(batch, connection):
-        responder.refuse(_WRONG_CLUSTER)
+    for request in _requests(batch):
+        Responder(connection, request).refuse(_WRONG_CLUSTER)
 
 
-def _responders(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> Iterator[Responder]:
-    for request in batch.requests:
-        yield Responder(connection, request)
-    for group in batch.groups:
-        yield GroupResponder(connection, group)
+def _requests(batch: storage_pb2.RequestBatch) -> Iterable[storage_pb2.Request]:
+    return chain(batch.requests, *map(requests_of, batch.groups)) if batch.groups else batch.requests

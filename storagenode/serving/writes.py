@@ -4,19 +4,18 @@ from __future__ import annotations
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.errors import internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import LogReader
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.requests import GroupResponder, Responder
+from trizone.storagenode.replicas.usage import is_batch
+from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.space.pressure import Pressure
 from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import failure
+from trizone.storagenode.state.decisions import Separately, failure
+from trizone.storagenode.state.deduplication import reply_from
 from trizone.storagenode.state.partition import Propose, Repeat
-from trizone.storagenode.state.write_groups import reply_from
-from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.tasks import Tasks
 
 Refusal = common_pb2.Refusal
@@ -35,7 +34,7 @@ class WriteHandler:
         self._log = log
         self._pressure = pressure
 
-    def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+    def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool | Separately:
         """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""
         if not hosted.replica.may_write():
             responder.refuse(hosted.not_serving())
@@ -56,11 +55,13 @@ class WriteHandler:
             hosted.answers.expect(position, (responder, decision.reply))
             hosted.usage.wrote(request, decision.reply)
             return True
+        if isinstance(decision, Separately):
+            return decision
         if isinstance(decision, Repeat):
             self._tasks.start(self._repeat(hosted, decision.position, request.operation_id, responder))
             return False
         if not decision.joined:
-            hosted.usage.answered(decision.reply, batch=request.HasField("batch"))
+            hosted.usage.answered(decision.reply, batch=is_batch(request))
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False
         if hosted.may_read():
@@ -69,36 +70,6 @@ class WriteHandler:
             # A reply without a log entry reveals the item's current state, so it needs the lease, like a strong read.
             responder.refuse(hosted.not_serving())
         return False
-
-    def write_together(self, hosted: HostedReplica, group: storage_pb2.WriteGroup, responder: GroupResponder) -> bool:
-        """Queue one entry for a write group. Returns False if its writes must be handled one by one."""
-        schema = hosted.partition.schema
-        is_fine = (
-            group.table == hosted.table_id
-            and group.epoch in (0, hosted.replica.epoch)
-            and schema is not None
-            and group.schema_version == schema.schema_version
-            and hosted.replica.may_write()
-            and len(hosted.answers) < WAITING_MAX
-            and not hosted.damage.refuses
-            and not (self._pressure.limits_writes and self._pressure.refusal(hosted, grows=True))
-        )
-        return is_fine and self._propose_together(hosted, group, responder)
-
-    def _propose_together(
-        self, hosted: HostedReplica, group: storage_pb2.WriteGroup, responder: GroupResponder
-    ) -> bool:
-        position = hosted.next_position
-        try:
-            decision = hosted.partition.decide_group(group, int(self._clock.wall() * 1000), position)
-        except (CorruptItem, StoreBroken):
-            return False  # the individual write that hits the damage reports it
-        if decision is None:
-            return False
-        hosted.payloads.append(decision.payload)
-        hosted.answers.expect(position, (responder, decision.reply))
-        hosted.usage.wrote_group(group, decision.reply)
-        return True
 
     async def _repeat(self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder) -> None:
         """Answer a retried write from its entry."""

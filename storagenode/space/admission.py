@@ -13,6 +13,8 @@ SHRINKING = ("delete", "finish")
 
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
     """False for deletes, and for what completes a transaction: without its ledger row, items would stay locked."""
+    if request.HasField("writes") and not request.writes.actions and not any(request.writes.items):
+        return False
     if request.HasField("batch"):
         return any(request.batch.items)
     return request.WhichOneof("operation") not in SHRINKING and (schema is None or not schema.internal)

@@ -30,9 +30,10 @@ from trizone.storagenode.state.regional_commands import (
     Tombstone,
     TombstonesCommand,
 )
-from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand, TransactCommand
+from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
 from trizone.storagenode.state.transaction_marks import Mark, Marks, MarkUpdates
 from trizone.storagenode.state.transaction_tokens import TokenUpdates
+from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, StoreBroken, WriteBatch
 
@@ -95,12 +96,14 @@ class WriteBatchBuilder:
             case commands.WriteCommand():
                 self._write(command.key, command.stored, command.old_size, position)
                 return command.operation_id
-            case commands.GroupCommand():
-                for write in command.writes:
-                    self._write(write.key, write.stored, write.old_size, position)
-                self.ids += [write.operation_id for write in command.writes]
-                self._positions += [position] * len(command.writes)
-                return 0
+            case WritesCommand():
+                self._stamp = max(self._stamp, command.stamp)
+                for key, stored, old_size in command.rows:
+                    self._write(key, stored, old_size, position)
+                self._tokens.add(command, position)
+                self.ids += command.operation_ids
+                self._positions += [position] * len(command.operation_ids)
+                return command.shared_id
             case commands.SchemaCommand():
                 first = self.schema is None and self._store.meta(SCHEMA) is None
                 self.schema = decode_table(command.definition)
@@ -116,12 +119,6 @@ class WriteBatchBuilder:
             case PrepareCommand():
                 self._stamp = max(self._stamp, command.stamp)
                 self.marks.prepare(command)
-                return command.operation_id
-            case TransactCommand():
-                self._stamp = max(self._stamp, command.stamp)
-                for key, stored, old_size in command.writes:
-                    self._write(key, stored, old_size, position)
-                self._tokens.add(command, position)
                 return command.operation_id
             case IndexWriteCommand() | ReadCommand() | TouchCommand():
                 self._add_index_command(command, position)

@@ -4,11 +4,10 @@ Layout, little endian, after one byte of format version and one byte of command:
 
 * WRITE: operation id (8), old size (4), key length (2), stored length (4), then key, stored item (dynamo.codec; a
   tombstone for a delete) and the reply, as the serialized `WriteReply` that a retried request is answered with.
-* GROUP, writes of several requests, no key twice: for each operation id (8), old size (4), key length (2), stored
-  length (4), then key and stored item.
 * SCHEMA: the table's description as JSON. It is the only way in which apply learns of a schema.
 
-* PREPARE, COMMIT, CANCEL, TRANSACT: see `transaction_commands`.
+* WRITES, GROUP, TRANSACT: see `writes_command`.
+* PREPARE, COMMIT, CANCEL: see `transaction_commands`.
 * INDEX_WRITE, READ, TOUCH: see `index_commands`.
 * EXPIRY: see `expiry`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regional_commands`.
@@ -19,22 +18,21 @@ A command's number never changes its meaning (docs/data-format.md).
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import TypeAlias
 
 import msgspec
 
-from trizone.storagenode.state import expiry, stream_shards
+from trizone.storagenode.state import expiry, stream_shards, writes_command
 from trizone.storagenode.state import index_commands as indexes
 from trizone.storagenode.state import regional_commands as regional
 from trizone.storagenode.state import transaction_commands as transactions
 
 FORMAT_VERSION = 1
-WRITE, SCHEMA, GROUP = 1, 2, 3
+WRITE, SCHEMA = 1, 2
 
 _PREFIX = struct.Struct("<BB")
 _WRITE = struct.Struct("<BBQIHI")
-_GROUPED = struct.Struct("<QIHI")
 
 
 class UnknownCommand(Exception):  # noqa: N818  a finding about data
@@ -52,12 +50,6 @@ class WriteCommand(msgspec.Struct, frozen=True):
     reply: bytes
 
 
-class GroupCommand(msgspec.Struct, frozen=True):
-    """The writes of several requests, each with its own operation id. `reply` is empty, as the sizes suffice."""
-
-    writes: tuple[WriteCommand, ...]
-
-
 class SchemaCommand(msgspec.Struct, frozen=True):
     """The table's description, as `dynamo.table.encode_table` wrote it."""
 
@@ -66,11 +58,10 @@ class SchemaCommand(msgspec.Struct, frozen=True):
 
 Command: TypeAlias = (
     WriteCommand
-    | GroupCommand
+    | writes_command.WritesCommand
     | SchemaCommand
     | transactions.PrepareCommand
     | transactions.FinishCommand
-    | transactions.TransactCommand
     | indexes.IndexWriteCommand
     | indexes.ReadCommand
     | indexes.TouchCommand
@@ -83,11 +74,24 @@ Command: TypeAlias = (
 )
 
 
-_OTHERS: dict[bytes, Callable[[bytes], Command]] = {
+def _decode_write(payload: bytes) -> WriteCommand:
+    _, _, operation_id, old_size, key_length, stored_length = _WRITE.unpack_from(payload)
+    key_end = _WRITE.size + key_length
+    stored_end = key_end + stored_length
+    return WriteCommand(
+        operation_id, payload[_WRITE.size : key_end], payload[key_end:stored_end], old_size, payload[stored_end:]
+    )
+
+
+_DECODERS: dict[bytes, Callable[[bytes], Command]] = {
+    bytes((FORMAT_VERSION, WRITE)): _decode_write,
+    bytes((FORMAT_VERSION, SCHEMA)): lambda payload: SchemaCommand(payload[2:]),
+    bytes((FORMAT_VERSION, writes_command.WRITES)): writes_command.decode_writes,
+    bytes((FORMAT_VERSION, writes_command.GROUP)): writes_command.decode_group,
+    bytes((FORMAT_VERSION, writes_command.TRANSACT)): writes_command.decode_transact,
     bytes((FORMAT_VERSION, transactions.PREPARE)): transactions.decode_prepare,
     bytes((FORMAT_VERSION, transactions.COMMIT)): transactions.decode_finish,
     bytes((FORMAT_VERSION, transactions.CANCEL)): transactions.decode_finish,
-    bytes((FORMAT_VERSION, transactions.TRANSACT)): transactions.decode_transact,
     bytes((FORMAT_VERSION, indexes.INDEX_WRITE)): indexes.decode_index_write,
     bytes((FORMAT_VERSION, indexes.READ)): indexes.decode_read,
     bytes((FORMAT_VERSION, indexes.TOUCH)): indexes.decode_touch,
@@ -106,15 +110,6 @@ def encode_write(operation_id: int, key: bytes, stored: bytes, old_size: int, re
     return b"".join((head, key, stored, reply))
 
 
-def encode_group(writes: Sequence[WriteCommand]) -> bytes:
-    """The payload of a GROUP entry."""
-    parts = [_PREFIX.pack(FORMAT_VERSION, GROUP)]
-    for write in writes:
-        key, stored = write.key, write.stored
-        parts += (_GROUPED.pack(write.operation_id, write.old_size, len(key), len(stored)), key, stored)
-    return b"".join(parts)
-
-
 def encode_schema(definition: bytes) -> bytes:
     """The payload of a SCHEMA entry."""
     return _PREFIX.pack(FORMAT_VERSION, SCHEMA) + definition
@@ -122,29 +117,7 @@ def encode_schema(definition: bytes) -> bytes:
 
 def decode(payload: bytes) -> Command:
     """The command in an entry's payload. Raises UnknownCommand."""
-    if payload[:2] == b"\x01\x01":
-        _, _, operation_id, old_size, key_length, stored_length = _WRITE.unpack_from(payload)
-        key_end = _WRITE.size + key_length
-        stored_end = key_end + stored_length
-        return WriteCommand(
-            operation_id, payload[_WRITE.size : key_end], payload[key_end:stored_end], old_size, payload[stored_end:]
-        )
-    if payload[:2] == b"\x01\x03":
-        return GroupCommand(tuple(_grouped(payload)))
-    if payload[:2] == b"\x01\x02":
-        return SchemaCommand(payload[2:])
-    decode_other = _OTHERS.get(payload[:2])
-    if decode_other is not None:
-        return decode_other(payload)
+    decoder = _DECODERS.get(payload[:2])
+    if decoder is not None:
+        return decoder(payload)
     raise UnknownCommand(f"log entry with version and command {payload[:2].hex()}: not known to this version")
-
-
-def _grouped(payload: bytes) -> list[WriteCommand]:
-    writes, at, end = [], _PREFIX.size, len(payload)
-    while at < end:
-        operation_id, old_size, key_length, stored_length = _GROUPED.unpack_from(payload, at)
-        key_at = at + _GROUPED.size
-        stored_at = key_at + key_length
-        at = stored_at + stored_length
-        writes.append(WriteCommand(operation_id, payload[key_at:stored_at], payload[stored_at:at], old_size, b""))
-    return writes

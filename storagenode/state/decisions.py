@@ -36,7 +36,11 @@ class Repeat(msgspec.Struct, frozen=True):
     position: int
 
 
-Decision: TypeAlias = Propose | Answer | Repeat
+class Separately(msgspec.Struct, frozen=True):
+    """The request's writes cannot share an entry, for example because one is a retry: decide each as a single write."""
+
+
+Decision: TypeAlias = Propose | Answer | Repeat | Separately
 
 
 def failure(error: ApiError, size: int) -> storage_pb2.Failure:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from trizone.storagenode.state.commands import WriteCommand
-from trizone.storagenode.state.decisions import Result
+from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.state.commands import Command, WriteCommand
+from trizone.storagenode.state.decisions import Answer, Result
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.operation_ids import OperationIds
+from trizone.storagenode.state.transaction_commands import PrepareCommand
 from trizone.storagenode.state.unwritten_answers import UnwrittenAnswers
+from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage.store import Store
 
 
@@ -16,7 +19,7 @@ class Deduplication:
     """The operations that a partition remembers."""
 
     def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
-        self.in_flight: InFlight[int, Result | WriteCommand] = in_flight.new_map()
+        self.in_flight: InFlight[int, Result | WritesCommand] = in_flight.new_map()
         self.unwritten = UnwrittenAnswers()
         self.applied = OperationIds()
         for row in store.operation_ids():
@@ -30,7 +33,35 @@ class Deduplication:
             or self.unwritten.knows_any(operation_ids)
         )
 
-    def proposed(self, operation_id: int, position: int, reply: Result | WriteCommand) -> None:
+    def proposed(self, operation_id: int, position: int, reply: Result) -> None:
         """Record an operation in flight, so that a retry shares its reply. Id 0 means no operation."""
         if operation_id:
             self.in_flight[operation_id] = (position, reply)
+
+    def proposed_all(self, command: WritesCommand, position: int) -> None:
+        """Record the operations of an entry in flight. Their replies are built only if a retry arrives."""
+        operation_ids = [command.shared_id] if command.shared_id else command.operation_ids
+        self.in_flight.update(dict.fromkeys(operation_ids, (position, command)))
+
+    def answered_each(self, operation_ids: Sequence[int], reply: storage_pb2.TransactReply, resting_on: int) -> None:
+        """Record the results of writes that needed no entry."""
+        for index, operation_id in enumerate(operation_ids):
+            self.unwritten.add(operation_id, Answer(_result_at(reply, index), resting_on))
+
+
+def reply_from(command: Command, operation_id: int) -> Result | storage_pb2.Failure:
+    """Reconstruct an operation's reply from its logged command."""
+    if isinstance(command, WriteCommand):
+        return storage_pb2.WriteReply.FromString(command.reply)
+    assert isinstance(command, PrepareCommand | WritesCommand), "an operation id stands for a write"
+    reply = storage_pb2.TransactReply.FromString(command.reply)
+    if isinstance(command, WritesCommand) and command.operation_ids:
+        return _result_at(reply, command.operation_ids.index(operation_id))
+    return reply
+
+
+def _result_at(reply: storage_pb2.TransactReply, index: int) -> storage_pb2.WriteReply | storage_pb2.Failure:
+    if not reply.results:
+        return storage_pb2.WriteReply(old_size=reply.old_sizes[index], new_size=reply.new_sizes[index])
+    result = reply.results[index]
+    return result.failure if result.HasField("failure") else result.write

@@ -95,8 +95,7 @@ class Items:
         """
         if changed.body is None:
             flags |= codec.TOMBSTONE
-        header = codec.ItemHeader(flags=flags, origin=origin, size=changed.size, stamp=stamp, position=position)
-        stored = codec.encode(key, changed.body or b"", header)
+        stored = codec.encode(key, changed.body or b"", (flags, origin, changed.size, stamp, position))
         self._rows[key] = (position, None if changed.body is None else stored)
         if changed.body is None and self._keeps_tombstones:
             self._tombstones.put(key, position, stored)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 
+from trizone.cluster.requests.older_writes import writes_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
@@ -20,10 +21,9 @@ from trizone.dynamo.values import dump, load
 from trizone.replication.messages import Entry
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
-from trizone.storagenode.state.batches import Batches
 from trizone.storagenode.state.change_readers import load_readers
 from trizone.storagenode.state.decisions import Answer, Decision, Propose, Repeat, failure
-from trizone.storagenode.state.deduplication import Deduplication
+from trizone.storagenode.state.deduplication import Deduplication, reply_from
 from trizone.storagenode.state.expiry import load_expiry
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.state.indexes import (
@@ -32,13 +32,12 @@ from trizone.storagenode.state.indexes import (
 )
 from trizone.storagenode.state.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.items import Items, WriteEffect
+from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.transaction_marks import Mark
-from trizone.storagenode.state.transactions import KINDS as TRANSACTION_KINDS
 from trizone.storagenode.state.transactions import Transactions
-from trizone.storagenode.state.write_groups import ProposeGroup, WriteGroups, reply_of
 from trizone.storagenode.state.writes import (
     Changed,
     Outcome,
@@ -47,6 +46,7 @@ from trizone.storagenode.state.writes import (
     decide_put,
     decide_update,
 )
+from trizone.storagenode.state.writes_command import WritesCommand, encode_transact
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store
 
@@ -61,8 +61,7 @@ class PartitionMachine:
         self.items = items = Items(store, item_collection_bytes_max)
         self.deduplication = known = Deduplication(store, items.in_flight)
         self._transactions = Transactions(store, items, known.proposed)
-        self._batches = Batches(items, items.marks, known.proposed)
-        self._write_groups = WriteGroups(items, items.marks, known.knows_any, known.proposed)
+        self._multi_writes = MultiWrites(items, self._transactions.tokens, known)
         self._last_delete = last_delete(store)
         schema = store.meta(SCHEMA)
         self._applied_schema = None if schema is None else decode_table(schema)
@@ -97,13 +96,15 @@ class PartitionMachine:
 
         Raises CorruptItem when the item's row fails its checksum.
         """
+        kind = request.WhichOneof("operation")
+        if kind == "writes" and request.writes.operation_ids:
+            return self._multi_writes.decide(request.writes, 0, wall_ms, position)
         if joined := self.deduplication.in_flight.get(request.operation_id):
-            position_of_first, reply = joined
-            reply = reply_of(reply) if isinstance(reply, commands.WriteCommand) else reply
+            position_of_first, first = joined
+            reply = reply_from(first, request.operation_id) if isinstance(first, WritesCommand) else first
             return Answer(reply, position_of_first, joined=True)
         if (applied_at := self.deduplication.applied.find(request.operation_id)) is not None:
             return Repeat(applied_at)
-        kind = request.WhichOneof("operation")
         if kind == "index_write":
             return self._index_rows.decide(request.index_write, position)
         if kind == "regional_write":
@@ -114,22 +115,18 @@ class PartitionMachine:
             answered := self.deduplication.unwritten.find(request.operation_id, self._store.applied().position)
         ) is not None:
             return answered
-        if kind == "batch":
-            decision: Decision = self._batches.decide(request, wall_ms, position)
-        elif kind in TRANSACTION_KINDS:
+        if kind == "writes":
+            decision: Decision = self._multi_writes.decide(request.writes, request.operation_id, wall_ms, position)
+        elif kind in {"batch", "transact"}:  # sent below the feature level, so followers may not know WRITES
+            writes = writes_of(request)
+            decision = self._multi_writes.decide(writes, request.operation_id, wall_ms, position, encode_transact)
+        elif kind == "prepare":
             decision = self._transactions.decide(request, wall_ms, position)
         else:
             decision = self._decide_single(request, kind, wall_ms, position)
         if isinstance(decision, Answer):
             self.deduplication.unwritten.add(request.operation_id, decision)
         return decision
-
-    def decide_group(self, group: storage_pb2.WriteGroup, wall_ms: int, position: int) -> ProposeGroup | None:
-        """Evaluate a write group as one entry at `position`. None means evaluate each write separately.
-
-        Raises CorruptItem without changing anything.
-        """
-        return self._write_groups.decide(group, wall_ms, position)
 
     def _decide_single(self, request: storage_pb2.Request, kind: str, wall_ms: int, position: int) -> Propose | Answer:
         key: bytes = getattr(request, kind).key

@@ -6,9 +6,6 @@ Layout, little endian, after one byte of format version and one byte of command 
   commit makes of it (1), its size before and after (4 + 4), length of its key and of its body (2 + 4), key and body;
   then the reply, as the serialized `TransactReply` that a retried request is answered with.
 * COMMIT and CANCEL: stamp (8), attempt (16), number of keys (2); then for each the length (2) and the key.
-* TRANSACT, for batches too: operation id (8), stamp (8), transaction (16, zeros: it is not remembered), payload (16),
-  number of actions (2) and of writes (2); for each action the larger of the item's sizes (4); for each write its old
-  size (4), length of its key and of its item (2 + 4), key and stored item (dynamo.codec); then the reply.
 """
 
 from __future__ import annotations
@@ -19,17 +16,13 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
-PREPARE, COMMIT, CANCEL, TRANSACT = 10, 11, 12, 13
-ID_BYTES = 16
-NO_TRANSACTION = NO_PAYLOAD = bytes(ID_BYTES)
+PREPARE, COMMIT, CANCEL = 10, 11, 12
 
 _FORMAT_VERSION = 1
 _PREPARE = struct.Struct("<BBQQ16s16sH")
 _MARKED = struct.Struct("<BIIHI")
 _FINISH = struct.Struct("<BBQ16sH")
 _KEY = struct.Struct("<H")
-_TRANSACT = struct.Struct("<BBQQ16s16sHH")
-_WRITTEN = struct.Struct("<IHI")
 
 
 class OnCommit(IntEnum):
@@ -48,14 +41,6 @@ class MarkedItem(NamedTuple):
     old_size: int
     size: int
     body: bytes
-
-
-class WrittenItem(NamedTuple):
-    """An item's new state: its stored bytes, a tombstone for a delete. `old_size` is 0 when there was no item."""
-
-    key: bytes
-    stored: bytes
-    old_size: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,19 +63,6 @@ class FinishCommand:
     stamp: int
     attempt: bytes
     keys: tuple[bytes, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class TransactCommand:
-    """A whole transaction in one partition."""
-
-    operation_id: int
-    stamp: int
-    transaction: bytes
-    payload: bytes
-    sizes: tuple[int, ...]
-    writes: tuple[WrittenItem, ...]
-    reply: bytes
 
 
 def encode_prepare(command: PrepareCommand) -> bytes:
@@ -141,35 +113,3 @@ def decode_finish(payload: bytes) -> FinishCommand:
         at = start + length
         keys.append(payload[start:at])
     return FinishCommand(command == COMMIT, stamp, attempt, tuple(keys))
-
-
-def encode_transact(command: TransactCommand) -> bytes:
-    """The payload of a TRANSACT entry."""
-    head = _TRANSACT.pack(
-        _FORMAT_VERSION,
-        TRANSACT,
-        command.operation_id,
-        command.stamp,
-        command.transaction,
-        command.payload,
-        len(command.sizes),
-        len(command.writes),
-    )
-    parts = [head, struct.pack(f"<{len(command.sizes)}I", *command.sizes)]
-    for key, stored, old_size in command.writes:
-        parts += (_WRITTEN.pack(old_size, len(key), len(stored)), key, stored)
-    return b"".join((*parts, command.reply))
-
-
-def decode_transact(payload: bytes) -> TransactCommand:
-    """The command in the payload of a TRANSACT entry."""
-    _, _, operation_id, stamp, transaction, hashed, actions, count = _TRANSACT.unpack_from(payload)
-    sizes = struct.unpack_from(f"<{actions}I", payload, _TRANSACT.size)
-    writes, at = [], _TRANSACT.size + 4 * actions
-    for _ in range(count):
-        old_size, key_length, stored_length = _WRITTEN.unpack_from(payload, at)
-        key_at = at + _WRITTEN.size
-        stored_at = key_at + key_length
-        at = stored_at + stored_length
-        writes.append(WrittenItem(payload[key_at:stored_at], payload[stored_at:at], old_size))
-    return TransactCommand(operation_id, stamp, transaction, hashed, sizes, tuple(writes), payload[at:])

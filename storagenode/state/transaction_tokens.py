@@ -1,6 +1,6 @@
 """Idempotency tokens of single-partition transactions, which make a client's retry a no-op.
 
-A token lasts 10 minutes on the partition's clock. Expiry depends only on the log: every TRANSACT entry deletes a few of
+A token lasts 10 minutes on the partition's clock. Expiry depends only on the log: every new token deletes a few of
 the oldest expired tokens.
 """
 
@@ -12,10 +12,12 @@ from contextlib import closing
 from itertools import islice
 from typing import Final, NamedTuple
 
+from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.keys import next_key
+from trizone.storagenode.state.decisions import Answer
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
-from trizone.storagenode.state.transaction_commands import NO_TRANSACTION, TransactCommand
+from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 
@@ -70,6 +72,16 @@ class Tokens:
         row = decode_token(value)
         return None if row.stamp < now - make_stamp(REMEMBERED_MS, 0) else (row, 0)
 
+    def earlier_answer(self, transaction: bytes, payload: bytes, now: int) -> Answer | None:
+        """The reply to a repeat of a completed single-partition transaction."""
+        if (found := self.find(transaction, now)) is None:
+            return None
+        row, resting_on = found
+        reply = storage_pb2.TransactReply
+        if row.payload == payload:
+            return Answer(reply(earlier=reply.SAME, sizes=row.sizes), resting_on)
+        return Answer(reply(earlier=reply.OTHER), resting_on)
+
     def add(self, transaction: bytes, row: TokenRow, position: int) -> None:
         """The entry proposed at `position` does this transaction."""
         if transaction:
@@ -92,9 +104,9 @@ class TokenUpdates:
         self._old_from: bytes | None = layout.TOKEN_AGE  # where those after them begin; None: there are none
         self._new: deque[_Age] = deque()  # those of this batch
 
-    def add(self, command: TransactCommand, position: int) -> None:
+    def add(self, command: WritesCommand, position: int) -> None:
         """Record the transaction if it has a key, and delete expired tokens."""
-        if command.transaction == NO_TRANSACTION:
+        if not command.transaction:
             return
         self._forget(command.stamp - make_stamp(REMEMBERED_MS, 0))
         row = TokenRow(command.payload, command.stamp, command.sizes)

@@ -1,4 +1,4 @@
-"""Evaluates a partition's share of transactions: single-round writes, prepare, commit, cancel and reads.
+"""Evaluates a partition's share of two-phase transactions: prepare, commit and cancel.
 
 Actions see the items after all writes in flight, and conflict with any other transaction's mark. Either all actions of
 a request succeed in one entry, or none does and the reply gives each action's result.
@@ -9,38 +9,32 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from trizone.cluster.requests.writes import action_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import transaction_conflict, unavailable
 from trizone.storagenode.state.decisions import Answer, Decision, Propose, failure
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transaction_commands import (
-    NO_TRANSACTION,
     MarkedItem,
     OnCommit,
     PrepareCommand,
-    TransactCommand,
-    WrittenItem,
     encode_finish,
     encode_prepare,
-    encode_transact,
 )
 from trizone.storagenode.state.transaction_marks import Mark
-from trizone.storagenode.state.transaction_tokens import TokenRow, Tokens
-from trizone.storagenode.state.write_results import WriteDecision, refuse, result_of
+from trizone.storagenode.state.transaction_tokens import Tokens
+from trizone.storagenode.state.write_results import (
+    WriteDecision,
+    any_failed,
+    reply_of_all,
+    resting_on_all,
+    result_of,
+)
 from trizone.storagenode.state.writes import (
     Changed,
-    OldItem,
-    Outcome,
-    Refused,
-    decide_check,
-    decide_delete,
-    decide_put,
-    decide_update,
+    decide_action,
 )
 from trizone.storagenode.storage.store import Store
-
-KINDS: Final = frozenset({"transact", "prepare", "finish"})
-"""The requests that are decided here, as `Request` names them."""
 
 PREPARE_MS_MAX: Final = 60_000
 """Maximum age of a prepare, by this node's clock.
@@ -68,40 +62,10 @@ class Transactions:
         return None if mark is None else Answer(failure(transaction_conflict(), 0), resting_on)
 
     def decide(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
-        """Evaluate a request of `KINDS`, like `PartitionMachine.decide`."""
+        """Evaluate a Prepare or a Finish, like `PartitionMachine.decide`."""
         if request.HasField("finish"):
             return self._finish(request.finish, wall_ms, position)
-        if request.HasField("prepare"):
-            return self._prepare(request, wall_ms, position)
-        return self._transact(request, wall_ms, position)
-
-    def _transact(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
-        transact = request.transact
-        stamp = self._items.next_stamp(wall_ms)
-        if (earlier := self._earlier(transact.transaction, transact.payload, stamp)) is not None:
-            return earlier
-        decided = [self._decide(action) for action in transact.actions]
-        reply = _reply(decided)
-        if _any_failed(decided):
-            return Answer(reply, _resting_on(decided))
-        writes = []
-        for each in decided:
-            if isinstance(each.outcome, Changed):
-                stored = self._items.put_in_flight(each.key, each.outcome, each.growth, stamp, position)
-                writes.append(WrittenItem(each.key, stored, each.old.size))
-        sizes = tuple(reply.sizes)
-        self.tokens.add(transact.transaction, TokenRow(transact.payload, stamp, sizes), position)
-        command = TransactCommand(
-            request.operation_id,
-            stamp,
-            transact.transaction or NO_TRANSACTION,
-            transact.payload,
-            sizes,
-            tuple(writes),
-            reply.SerializeToString(),
-        )
-        self._remember(request.operation_id, position, reply)
-        return Propose(encode_transact(command), reply)
+        return self._prepare(request, wall_ms, position)
 
     def _prepare(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
         prepare = request.prepare
@@ -110,14 +74,14 @@ class Transactions:
             late = failure(unavailable("The transaction took too long, or the clocks of the cluster differ"), 0)
             results = [storage_pb2.ActionResult(failure=late)] * len(prepare.actions)
             return Answer(storage_pb2.TransactReply(results=results), 0)
-        if (earlier := self._earlier(prepare.transaction, prepare.payload, stamp)) is not None:
+        if (earlier := self.tokens.earlier_answer(prepare.transaction, prepare.payload, stamp)) is not None:
             return earlier
         decided = [self._decide(action) for action in prepare.actions]
-        reply = _reply(decided)
-        if _any_failed(decided):
+        reply = reply_of_all(decided)
+        if any_failed(decided):
             if (other := self._other_attempt(prepare.transaction, decided)) is not None:
                 return other
-            return Answer(reply, _resting_on(decided))
+            return Answer(reply, resting_on_all(decided))
         items = tuple([_marked(each) for each in decided])
         for key, on_commit, old_size, size, body in items:
             mark = Mark(prepare.transaction, prepare.attempt, stamp, on_commit, old_size, size, body)
@@ -152,16 +116,6 @@ class Transactions:
         changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
         self._items.put_in_flight(key, changed, self._items.growth(key, old, changed), stamp, position)
 
-    def _earlier(self, transaction: bytes, payload: bytes, now: int) -> Answer | None:
-        """The reply to a repeat of a completed single-partition transaction."""
-        if (found := self.tokens.find(transaction, now)) is None:
-            return None
-        row, resting_on = found
-        reply = storage_pb2.TransactReply
-        if row.payload == payload:
-            return Answer(reply(earlier=reply.SAME, sizes=row.sizes), resting_on)
-        return Answer(reply(earlier=reply.OTHER), resting_on)
-
     def _other_attempt(self, transaction: bytes, decided: Sequence[WriteDecision]) -> Answer | None:
         """The reply when another attempt at the same transaction is in progress."""
         for each in decided:
@@ -171,36 +125,9 @@ class Transactions:
         return None
 
     def _decide(self, action: storage_pb2.Action) -> WriteDecision:
-        kind = action.WhichOneof("action")
-        key: bytes = getattr(action, kind).key
+        key = action_key(action)
         old, resting_on = self._items.current(key)
-        mark, since = self.marks.current(key)
-        if mark is not None:
-            return refuse(key, old, transaction_conflict(), since)
-        return result_of(self._items, key, old, self._outcome(action, kind, old), resting_on)
-
-    def _outcome(self, action: storage_pb2.Action, kind: str, old: OldItem) -> Outcome:
-        match kind:
-            case "put":
-                return decide_put(action.put, old)
-            case "update":
-                return decide_update(action.update, old, self._items.schema)
-            case "delete":
-                return decide_delete(action.delete, old)
-            case _:
-                return decide_check(action.check, old)
-
-
-def _reply(decided: Sequence[WriteDecision]) -> storage_pb2.TransactReply:
-    return storage_pb2.TransactReply(results=[each.result for each in decided], sizes=[each.size for each in decided])
-
-
-def _any_failed(decided: Sequence[WriteDecision]) -> bool:
-    return any(isinstance(each.outcome, Refused) for each in decided)
-
-
-def _resting_on(decided: Sequence[WriteDecision]) -> int:
-    return max(each.resting_on for each in decided)
+        return result_of(self._items, key, old, decide_action(action, old, self._items.schema), resting_on)
 
 
 def _marked(decided: WriteDecision) -> MarkedItem:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import ApiError, transaction_conflict
 from trizone.storagenode.state.decisions import failure
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.writes import Changed, OldItem, Outcome, Refused, Unchanged
@@ -34,7 +36,10 @@ def refuse(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> WriteD
 
 
 def result_of(items: Items, key: bytes, old: OldItem, outcome: Outcome, resting_on: int) -> WriteDecision:
-    """Record this outcome, or a failure if the item collection is full."""
+    """The result of this outcome, or a failure if a transaction holds the item or its item collection is full."""
+    mark, since = items.marks.current(key)
+    if mark is not None:
+        return refuse(key, old, transaction_conflict(), since)
     if isinstance(outcome, Refused):
         return refuse(key, old, outcome.error, resting_on)
     if isinstance(outcome, Unchanged):
@@ -44,3 +49,18 @@ def result_of(items: Items, key: bytes, old: OldItem, outcome: Outcome, resting_
     if isinstance(effect, ApiError):
         return refuse(key, old, effect, resting_on)
     return WriteDecision(key, old, outcome, effect.growth, storage_pb2.ActionResult(write=effect.reply), resting_on)
+
+
+def reply_of_all(decided: Sequence[WriteDecision]) -> storage_pb2.TransactReply:
+    """The reply with a result for each write."""
+    return storage_pb2.TransactReply(results=[each.result for each in decided], sizes=[each.size for each in decided])
+
+
+def any_failed(decided: Sequence[WriteDecision]) -> bool:
+    """Whether a write fails."""
+    return any(isinstance(each.outcome, Refused) for each in decided)
+
+
+def resting_on_all(decided: Sequence[WriteDecision]) -> int:
+    """The last position that any of the results depends on."""
+    return max(each.resting_on for each in decided)

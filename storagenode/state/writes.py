@@ -115,6 +115,19 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     return Changed(body, size, _returned(update.return_values, old, before, body, result))
 
 
+def decide_action(action: storage_pb2.Action, old: OldItem, table: Table | None) -> Outcome:
+    """Any of the four kinds. `table` is as for `decide_update`."""
+    match action.WhichOneof("action"):
+        case "update":
+            return decide_update(action.update, old, table)
+        case "put":
+            return decide_put(action.put, old)
+        case "delete":
+            return decide_delete(action.delete, old)
+        case _:
+            return decide_check(action.check, old)
+
+
 def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refused | None:
     try:
         validate_index_keys(table, after, before)

@@ -135,7 +135,9 @@ class NoNodes:
             case storage_pb2.TransactGet(gets=gets):
                 reads = [storage_pb2.TransactRead(item=storage_pb2.ItemReply())] * len(gets)
                 return storage_pb2.Reply(transact_get=storage_pb2.TransactGetReply(reads=reads))
-            case storage_pb2.Transact(actions=actions) | storage_pb2.Prepare(actions=actions):
+            case storage_pb2.Writes(atomic=False, sizes=sizes):
+                return storage_pb2.Reply(transact=storage_pb2.TransactReply(old_sizes=sizes, new_sizes=sizes))
+            case storage_pb2.Writes(actions=actions) | storage_pb2.Prepare(actions=actions):
                 results = [storage_pb2.ActionResult(write=storage_pb2.WriteReply())] * len(actions)
                 return storage_pb2.Reply(transact=storage_pb2.TransactReply(results=results, sizes=[1] * len(actions)))
             case storage_pb2.ReadStream():

@@ -17,6 +17,7 @@ from trizone.router.operations import transact_write_items
 from trizone.router.transactions import reads as transaction_reads
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import Part, Read, judge_reads
+from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.transaction_commands import OnCommit
 from trizone.storagenode.state.transaction_marks import Mark, Marks
@@ -149,6 +150,7 @@ def checks_that_hold_nothing() -> Iterator[None]:
     with (
         patch.object(Transactions, "conflict", heedless(Transactions.conflict)),
         patch.object(Transactions, "_decide", heedless(Transactions._decide)),
+        patch.object(MultiWrites, "decide", heedless(MultiWrites.decide)),
     ):
         yield
 

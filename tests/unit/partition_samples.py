@@ -16,7 +16,6 @@ from trizone.dynamo.values import AttributeValue, Item, dump, load
 from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
-from trizone.storagenode.state.write_groups import ProposeGroup
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store
 
@@ -80,13 +79,6 @@ class Leader:
         """Decide one write, and propose it if it goes ahead."""
         decision = self.partition.decide(request, wall_ms, self.position + 1)
         if isinstance(decision, Propose):
-            self._append(decision.payload)
-        return decision
-
-    def decide_group(self, group: storage_pb2.WriteGroup) -> ProposeGroup | None:
-        """Decide writes that came together, and propose them if they go ahead so."""
-        decision = self.partition.decide_group(group, NOW_MS, self.position + 1)
-        if decision is not None:
             self._append(decision.payload)
         return decision
 

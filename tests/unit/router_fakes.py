@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from itertools import chain
 
 from trizone.cluster.key_range import KeyRange
 from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
-from trizone.cluster.requests.messages import requests_of
+from trizone.cluster.requests.writes import single_requests
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.transport import Handlers, Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -114,7 +113,7 @@ def silent(_: storage_pb2.Request) -> None:
 
 def requests_in(batch: storage_pb2.RequestBatch) -> list[storage_pb2.Request]:
     """All requests of a message, those of groups, too."""
-    return [*batch.requests, *chain.from_iterable(map(requests_of, batch.groups))]
+    return [each for request in batch.requests for each in (single_requests(request) if request.count else [request])]
 
 
 @dataclass

@@ -7,8 +7,9 @@ import asyncio
 import pytest
 
 from tests.unit.router_fakes import ManualClock
+from trizone.cluster.requests.writes import single_requests
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.storagenode.requests import TELL_SECONDS, GroupResponder, Responder, RouterConnection
+from trizone.storagenode.requests import TELL_SECONDS, Responder, RouterConnection
 
 
 class Router:
@@ -73,28 +74,18 @@ async def test_a_router_hears_how_long_its_request_was_here(
     assert [(line["request_id"], line["operation"], line["partition"]) for line in lines] == [("R1", "get", 7)] * logged
 
 
-async def test_writes_that_came_together_are_refused_one_by_one_and_answered_as_one(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    group = storage_pb2.WriteGroup(
-        first_id=4, partition=7, operation_ids=[1, 2], request_ids=["R4", "R5"], keys=[b"a", b"b"], items=[b"", b""],
-        sizes=[1, 1],
-    )  # fmt: skip
-    router, clock = Router(storage_pb2.RequestBatch(groups=[group])), ManualClock()
-    refusal = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_LEADER)
+async def test_a_group_is_answered_as_a_whole_or_write_by_write(caplog: pytest.LogCaptureFixture) -> None:
+    writes = storage_pb2.Writes(operation_ids=[1, 2], keys=[b"a", b"b"], items=[b"{}", b"{}"], sizes=[1, 1])
+    group = storage_pb2.Request(id=4, count=2, partition=7, request_id="R4 R5", writes=writes)
+    router, clock = Router(storage_pb2.RequestBatch(requests=[group])), ManualClock()
 
-    def handle(requests: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
-        responder = GroupResponder(connection, requests.groups[0])
+    def handle(_: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+        responder = Responder(connection, group)
         clock.now += 1.5
-        responder.refuse(refusal)
-        responder.write(storage_pb2.GroupReply(old_sizes=[3, 0]))
+        responder.for_part(single_requests(group)[1]).refuse(common_pb2.Refusal())
+        responder.write(storage_pb2.TransactReply(old_sizes=[3, 0]))
 
     await RouterConnection(router, clock, 1.0).serve(handle)
-    assert [(reply.id, reply.WhichOneof("result"), reply.node_ms) for reply in router.replies] == [
-        (4, "refusal", 1_500),
-        (5, "refusal", 1_500),
-        (4, "group", 1_500),
-    ]
+    assert [(reply.id, reply.count, reply.node_ms) for reply in router.replies] == [(5, 0, 1_500), (4, 2, 1_500)]
     lines = [vars(record) for record in caplog.records if record.msg == "a request was slow"]
-    assert [line["request_id"] for line in lines] == ["R4", "R5", "R4 R5"]
-    assert {(line["operation"], line["partition"]) for line in lines} == {("put", 7), ("group", 7)}
+    assert [(line["request_id"], line["operation"]) for line in lines] == [("R5", "put"), ("R4 R5", "writes")]

@@ -32,7 +32,7 @@ def test_all_writes_of_a_batch_are_one_entry(leader: Leader) -> None:
     decision = leader.decide(batch(item("b", 1), item("c", 1), delete=(("a", 1),), operation_id=9))
     assert leader.position == before + 1
     assert isinstance(decision, Propose)
-    assert decision.reply == storage_pb2.TransactReply(old_sizes=[0, 0, item_size(item("a", 1, n={"N": "1"}))])
+    assert decision.reply.old_sizes == [0, 0, item_size(item("a", 1, n={"N": "1"}))]
     leader.apply()
     assert [leader.get(*row) for row in (("a", 1), ("b", 1), ("c", 1))] == [None, item("b", 1), item("c", 1)]
     assert leader.partition.statistics().items == 2

@@ -26,10 +26,11 @@ from trizone.dynamo.item import ITEM_SIZE_MAX
 from trizone.dynamo.values import load
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.decisions import Answer, Propose, Repeat
-from trizone.storagenode.state.transaction_commands import FinishCommand, PrepareCommand, TransactCommand
+from trizone.storagenode.state.transaction_commands import FinishCommand, PrepareCommand
 from trizone.storagenode.state.transaction_marks import decode_mark
 from trizone.storagenode.state.transaction_tokens import REMEMBERED_MS
 from trizone.storagenode.state.transactions import PREPARE_MS_MAX
+from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
 
@@ -423,7 +424,7 @@ def test_commands_come_back_as_they_were_written(leader: Leader) -> None:
     assert [each.key for each in prepared.items] == [key("a", 1), key("b", 1)]
     assert isinstance(finished, FinishCommand)
     assert (finished.commit, finished.attempt, finished.keys) == (False, identity("x"), (key("a", 1), key("b", 1)))
-    assert isinstance(done, TransactCommand)
+    assert isinstance(done, WritesCommand)
     assert done.payload == identity("payload")
-    assert [each.key for each in done.writes] == [key("c", 1)]
+    assert [row for row, _, _ in done.rows] == [key("c", 1)]
     assert len(done.sizes) == 2

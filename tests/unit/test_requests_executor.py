@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -26,6 +27,7 @@ from tests.unit.router_fakes import (
     topology,
     written,
 )
+from trizone.cluster.features import Feature
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -516,12 +518,13 @@ async def test_close_ends_what_is_under_way(make: Make) -> None:
 
 async def test_one_answer_to_puts_that_travelled_together_ends_all_of_them(make: Make) -> None:
     world = make(n1=silent)
+    world.catalog.topology = dataclasses.replace(world.catalog.topology, feature_level=Feature.MULTI_WRITES)
     calls = [Call(TABLE, ZERO, storage_pb2.Put(key=name, item=b"{}", size=5), 1) for name in (b"a", b"b")]
     for call in calls:
         world.executor.submit(call, world.results.append)
     await settle()
-    (group,) = world.nodes[1].batches[0].groups
-    reply = storage_pb2.Reply(group=storage_pb2.GroupReply(old_sizes=[0, 3]))
-    await world.nodes[1].reply_late(storage_pb2.Request(id=group.first_id), reply)
+    (group,) = world.nodes[1].batches[0].requests
+    reply = storage_pb2.Reply(count=2, transact=storage_pb2.TransactReply(old_sizes=[0, 3], new_sizes=[5, 5]))
+    await world.nodes[1].reply_late(group, reply)
     await settle()
     assert [(each.write.old_size, each.write.new_size) for each in world.results] == [(0, 5), (3, 5)]

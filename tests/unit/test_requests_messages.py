@@ -16,6 +16,8 @@ from trizone.cluster.requests.messages import (
     message_of,
     replies_to_group,
 )
+from trizone.cluster.requests.older_writes import requests_of, writes_of
+from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Index, KeySchema, Table
 
@@ -43,8 +45,10 @@ def parsed(message: Message) -> storage_pb2.RequestBatch:
 def test_plain_puts_of_one_partition_travel_together() -> None:
     requests = [pending(put("a")), pending(put("b"), high=True), pending(put("c")), pending(put("d"), high=True)]
     batch = parsed(message_of("c", requests, 5, 0.0))
-    assert not batch.requests
-    assert [(group.partition, list(group.keys)) for group in batch.groups] == [(1, [b"a", b"c"]), (2, [b"b", b"d"])]
+    assert [(group.partition, list(group.writes.keys)) for group in batch.requests] == [
+        (1, [b"a", b"c"]),
+        (2, [b"b", b"d"]),
+    ]
 
 
 def test_every_request_arrives_as_it_would_alone() -> None:
@@ -72,28 +76,60 @@ def test_writes_that_want_more_than_sizes_travel_alone() -> None:
         storage_pb2.Delete(key=b"i"),
     ]
     requests = [*map(pending, others), pending(put("d"), of=with_index), pending(put("e"), of=with_index)]
-    assert not parsed(message_of("c", requests, 1, 0.0)).groups
+    assert len(parsed(message_of("c", requests, 1, 0.0)).requests) == len(requests)
 
 
 def test_groups_are_no_larger_than_an_entry_should_be() -> None:
     requests = [pending(put(str(number), GROUP_BYTES_MAX // 4)) for number in range(9)]
     batch = parsed(message_of("c", requests, 1, 0.0))
-    assert [len(group.keys) for group in batch.groups] == [4, 4]
-    assert len(batch.requests) == 1
+    assert [group.count for group in batch.requests] == [0, 4, 4]
     requests = [pending(put(str(number))) for number in range(GROUP_WRITES_MAX + 2)]
-    assert [len(group.keys) for group in parsed(message_of("c", requests, 1, 0.0)).groups] == [GROUP_WRITES_MAX, 2]
+    assert [group.count for group in parsed(message_of("c", requests, 1, 0.0)).requests] == [GROUP_WRITES_MAX, 2]
 
 
 def test_the_answer_to_a_group_is_one_for_each() -> None:
     message = message_of("c", [pending(update("c")), pending(put("a", 10)), pending(put("b", 20))], 5, 0.0)
-    (group,) = parsed(message).groups
-    reply = storage_pb2.Reply(id=group.first_id, node_ms=3)
-    reply.group.old_sizes[:], reply.group.new_sizes[:] = [0, 7, 4], [6]
-    answers = list(replies_to_group(reply, message.requests))
+    (group,) = parsed(message).requests
+    reply = storage_pb2.Reply(id=group.id, count=group.count, node_ms=3)
+    reply.transact.old_sizes[:], reply.transact.new_sizes[:] = [0, 7, 4], [10, 20, 6]
+    answers = list(replies_to_group(reply))
     assert answers == [
         storage_pb2.Reply(id=5, node_ms=3, write=storage_pb2.WriteReply(new_size=10)),
         storage_pb2.Reply(id=6, node_ms=3, write=storage_pb2.WriteReply(old_size=7, new_size=20)),
         storage_pb2.Reply(id=7, node_ms=3, write=storage_pb2.WriteReply(old_size=4, new_size=6)),
     ]
-    del message.requests[5]  # its time was over
-    assert [answer.id for answer in replies_to_group(reply, message.requests)] == [6, 7]
+
+
+def test_each_write_of_a_group_gets_its_own_result_or_the_refusal_of_all() -> None:
+    results = [{"write": {}}, {"failure": {"type": "T"}}]
+    reply = storage_pb2.Reply(id=5, count=2, transact={"results": results})
+    assert list(replies_to_group(reply)) == [storage_pb2.Reply(id=id_, **each) for id_, each in enumerate(results, 5)]
+    refused = storage_pb2.Reply(id=5, count=2, refusal={"epoch": 4})
+    assert [(each.id, each.refusal.epoch) for each in replies_to_group(refused)] == [(5, 4), (6, 4)]
+
+
+def test_below_the_feature_level_only_older_messages_are_sent() -> None:
+    batch = storage_pb2.Writes(keys=[b"c", b"d"], items=[b"{}", b""], sizes=[1, 0])
+    transaction = atomic_writes([storage_pb2.Action(put=put("e"))], b"t" * 16, b"p" * 16)
+    requests = list(map(pending, [put("a"), put("b"), batch, transaction]))
+    sent = parsed(message_of("c", requests, 1, 0.0, multi_writes=False)).requests
+    assert [each.WhichOneof("operation") for each in sent] == ["put", "put", "batch", "transact"]
+    assert [writes_of(each) for each in sent[2:]] == [batch, transaction]
+
+
+def test_an_older_routers_group_becomes_single_requests() -> None:
+    common = {"partition": 1, "table": 2, "epoch": 3, "schema_version": 4}
+    group = storage_pb2.WriteGroup(
+        first_id=5,
+        operation_ids=[8, 9],
+        request_ids=["A", "B"],
+        keys=[b"a"],
+        items=[b"{}"],
+        sizes=[1],
+        updates=[update("b")],
+        **common,
+    )
+    assert requests_of(group) == [
+        storage_pb2.Request(id=5, operation_id=8, request_id="A", put=put("a"), **common),
+        storage_pb2.Request(id=6, operation_id=9, request_id="B", update=update("b"), **common),
+    ]

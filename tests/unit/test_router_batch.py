@@ -186,7 +186,7 @@ def done(**members: Any) -> Any:
 
     def node(call: Call) -> storage_pb2.Reply:
         write = storage_pb2.WriteReply(**members)
-        if not isinstance(call.operation, storage_pb2.Batch):
+        if not isinstance(call.operation, storage_pb2.Writes):
             return storage_pb2.Reply(write=write)
         if not call.table.local_indexes:
             old_sizes = [write.old_size] * len(call.operation.keys)
@@ -216,7 +216,7 @@ async def test_members_of_one_partition_travel_together() -> None:
     found, calls = await answer(batch_write_item.plan, write(hash=members), done(new_size=1))
     assert found == {"UnprocessedItems": {}}
     together, alone = [call.operation for call in calls]
-    assert isinstance(together, storage_pb2.Batch)
+    assert isinstance(together, storage_pb2.Writes)
     assert isinstance(alone, storage_pb2.Put)
     assert list(together.keys) == [partition_hash("S", "b"), partition_hash("S", "d")]
     assert orjson.loads(together.items[0]) == {"pk": {"S": "b"}, "n": {"N": "1"}}

@@ -223,7 +223,7 @@ async def test_a_transaction_in_one_partition_is_one_call() -> None:
     body = {"TransactStatements": [{"Statement": text} for text in texts]}
 
     def node(call: Call) -> storage_pb2.Reply:
-        assert isinstance(call.operation, storage_pb2.Transact)
+        assert isinstance(call.operation, storage_pb2.Writes)
         kinds = [action.WhichOneof("action") for action in call.operation.actions]
         assert kinds == ["put", "update", "delete", "check"]
         result = storage_pb2.ActionResult(write=storage_pb2.WriteReply())

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hashlib import blake2b
 
 from tests.unit.partition_samples import NOW_MS, Leader, item, key, values_json
+from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import item_size
@@ -69,14 +70,12 @@ def transact(
     """A whole transaction in this partition."""
     return storage_pb2.Request(
         operation_id=operation_id,
-        transact=storage_pb2.Transact(
-            actions=actions, transaction=identity(token) if token else b"", payload=identity(payload)
-        ),
+        writes=atomic_writes(actions=actions, transaction=identity(token) if token else b"", payload=identity(payload)),
     )
 
 
 def batch(*new: Item, delete: tuple[tuple[str, int], ...] = (), operation_id: int) -> storage_pb2.Request:
-    """Puts of these items, then deletes of those rows, as a batch."""
+    """Puts of these items, then deletes of those rows, as a batch from below the feature level."""
     keys = [*(key(each["pk"]["S"], int(each["sk"]["N"])) for each in new), *(key(*row) for row in delete)]
     items, sizes = [dump(each) for each in new], [item_size(each) for each in new]
     return storage_pb2.Request(

@@ -22,8 +22,8 @@ from trizone.storagenode.state.transaction_commands import (
     MarkedItem,
     OnCommit,
     PrepareCommand,
-    TransactCommand,
 )
+from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
 
@@ -216,12 +216,10 @@ def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
         match commands.decode(entry.payload):
             case commands.WriteCommand() as command:
                 yield command.key, command.stored, entry.position
-            case commands.GroupCommand() as command:
-                yield from ((write.key, write.stored, entry.position) for write in command.writes)
             case IndexWriteCommand() | RegionalCommand() as command:
                 yield from ((row.key, row.stored, entry.position) for row in command.rows)
-            case TransactCommand() as command:
-                yield from ((key, stored, entry.position) for key, stored, _ in command.writes)
+            case WritesCommand() as command:
+                yield from ((key, stored, entry.position) for key, stored, _ in command.rows)
             case PrepareCommand() as command:
                 marks.update({item.key: item for item in command.items})
             case FinishCommand() as command:

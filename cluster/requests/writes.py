@@ -1,0 +1,47 @@
+"""Builds the `Writes` message and takes it apart."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from trizone.cluster.wire import storage_pb2
+
+GROUP_BYTES_MAX: Final = 128 << 10
+"""The limit on a group's item bytes: a group becomes one log entry, which cannot be split."""
+
+
+def action_key(action: storage_pb2.Action) -> bytes:
+    """The row key of the action's item."""
+    key: bytes = getattr(action, action.WhichOneof("action")).key
+    return key
+
+
+def atomic_writes(actions: Sequence[storage_pb2.Action], transaction: bytes, payload: bytes) -> storage_pb2.Writes:
+    """A transaction within one partition. `transaction` is empty if the client sent no token."""
+    keys = map(action_key, actions)
+    return storage_pb2.Writes(keys=keys, actions=actions, atomic=True, transaction=transaction, payload=payload)
+
+
+def single_requests(request: storage_pb2.Request) -> list[storage_pb2.Request]:
+    """One request for each write of a `Writes` message whose writes have their own operation ids."""
+    writes = request.writes
+    singles = [
+        storage_pb2.Request(put=storage_pb2.Put(key=key, item=item, size=size))
+        if item
+        else storage_pb2.Request(delete=storage_pb2.Delete(key=key))
+        for key, item, size in zip(writes.keys, writes.items, writes.sizes, strict=False)
+    ]
+    for action in writes.actions:
+        kind = action.WhichOneof("action")
+        singles.append(storage_pb2.Request(**{kind: getattr(action, kind)}))
+    request_ids = request.request_id.split(" ") if request.count else [request.request_id] * len(singles)
+    for index, (single, operation_id) in enumerate(zip(singles, writes.operation_ids, strict=True)):
+        single.id = request.id + index
+        single.partition = request.partition
+        single.table = request.table
+        single.epoch = request.epoch
+        single.schema_version = request.schema_version
+        single.operation_id = operation_id
+        single.request_id = request_ids[index]
+    return singles

@@ -1,0 +1,127 @@
+"""Evaluates several writes for one log entry: a router's group, a part of a batch or a single-partition transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TypeAlias
+
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.state.decisions import Answer, Propose, Separately
+from trizone.storagenode.state.deduplication import Deduplication
+from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.transaction_tokens import TokenRow, Tokens
+from trizone.storagenode.state.write_results import WriteDecision, any_failed, reply_of_all, resting_on_all, result_of
+from trizone.storagenode.state.writes import Changed, OldItem, Outcome, Unchanged, decide_action
+from trizone.storagenode.state.writes_command import WritesCommand, encode_writes
+
+_Members: TypeAlias = Iterable[tuple[bytes, tuple[OldItem, int], Outcome]]
+"""For each write: its row key, the result of `Items.current`, and its outcome on that item."""
+_Staged: TypeAlias = tuple[list[tuple[bytes, bytes, int]], storage_pb2.TransactReply, int]
+"""The rows put in flight, the reply, and the last position that the reply depends on if there are no rows."""
+
+
+class MultiWrites:
+    """A partition's decisions on `Writes` messages."""
+
+    def __init__(self, items: Items, tokens: Tokens, deduplication: Deduplication) -> None:
+        self._items = items
+        self._tokens = tokens
+        self._deduplication = deduplication
+
+    def decide(
+        self,
+        writes: storage_pb2.Writes,
+        shared_id: int,
+        wall_ms: int,
+        position: int,
+        encode: Callable[[WritesCommand], bytes] = encode_writes,
+    ) -> Propose | Answer | Separately:
+        """Evaluate the writes, like `PartitionMachine.decide`. `shared_id` is 0 if each has its own operation id.
+
+        Nothing is in flight after `Separately` or CorruptItem.
+        """
+        items, atomic = self._items, writes.atomic
+        keys, operation_ids = writes.keys[:], writes.operation_ids[:]
+        if operation_ids and (len(set(keys)) < len(keys) or self._deduplication.knows_any(operation_ids)):
+            return Separately()
+        stamp = items.next_stamp(wall_ms)
+        if atomic and (earlier := self._tokens.earlier_answer(writes.transaction, writes.payload, stamp)):
+            return earlier
+        found = list(map(items.current, keys))
+        outcomes = self._outcomes(writes, found, separable=bool(operation_ids))
+        if outcomes is None:
+            return Separately()
+        members = zip(keys, found, outcomes, strict=True)
+        if atomic:
+            decided = list(self._results(members))
+            if any_failed(decided):
+                return Answer(reply_of_all(decided), resting_on_all(decided))
+            rows, reply, resting_on = self._stage(decided, stamp, position)
+        elif self._sizes_suffice(keys, outcomes[len(writes.sizes) :]):
+            rows, reply, resting_on = self._stage_plain(members, stamp, position)
+        else:
+            rows, reply, resting_on = self._stage(self._results(members), stamp, position)
+        if not rows and not atomic:
+            self._deduplication.answered_each(operation_ids, reply, resting_on)
+            return Answer(reply, resting_on)
+        command = WritesCommand(stamp, rows, reply.SerializeToString(), operation_ids, shared_id)
+        if atomic:
+            command.transaction, command.payload, command.sizes = writes.transaction, writes.payload, tuple(reply.sizes)
+            self._tokens.add(command.transaction, TokenRow(command.payload, stamp, command.sizes), position)
+        self._deduplication.proposed_all(command, position)
+        return Propose(encode(command), reply)
+
+    def _outcomes(
+        self, writes: storage_pb2.Writes, found: list[tuple[OldItem, int]], *, separable: bool
+    ) -> list[Outcome] | None:
+        """The outcome of each write. None if they are `separable` and updates make them too large for one entry."""
+        outcomes: list[Outcome] = [
+            Changed(item or None, size, b"") if item or old.stored is not None else Unchanged()
+            for item, size, (old, _) in zip(writes.items[:], writes.sizes[:], found, strict=False)
+        ]
+        if len(outcomes) == len(found):
+            return outcomes
+        table, size = self._items.schema if self._items.is_indexed else None, 0
+        for action, (old, _) in zip(writes.actions[:], found[len(outcomes) :], strict=True):
+            outcome = decide_action(action, old, table)
+            outcomes.append(outcome)
+            if separable and isinstance(outcome, Changed) and (size := size + outcome.size) > GROUP_BYTES_MAX:
+                return None
+        return outcomes
+
+    def _sizes_suffice(self, keys: list[bytes], of_actions: list[Outcome]) -> bool:
+        """Whether every write succeeds and the reply needs only sizes."""
+        items = self._items
+        if items.is_indexed or (items.marks and any(map(items.is_marked, keys))):
+            return False
+        return not of_actions or all(isinstance(each, Changed) and not each.attributes for each in of_actions)
+
+    def _results(self, members: _Members) -> Iterable[WriteDecision]:
+        """Evaluated lazily, so that each write sees the item collection after those staged before it."""
+        return (result_of(self._items, key, old, outcome, since) for key, (old, since), outcome in members)
+
+    def _stage(self, decisions: Iterable[WriteDecision], stamp: int, position: int) -> _Staged:
+        """Put the successful changes in flight."""
+        rows, decided = [], []
+        for each in decisions:
+            decided.append(each)
+            if isinstance(each.outcome, Changed):
+                stored = self._items.put_in_flight(each.key, each.outcome, each.growth, stamp, position)
+                rows.append((each.key, stored, each.old.size))
+        return rows, reply_of_all(decided), 0 if rows else resting_on_all(decided)
+
+    def _stage_plain(self, members: _Members, stamp: int, position: int) -> _Staged:
+        """Like `_stage`, without the cost of a result message for each write."""
+        put_in_flight = self._items.put_in_flight
+        rows, old_sizes, new_sizes, resting_on = [], [], [], 0
+        for key, (old, since), outcome in members:
+            old_size = new_size = old.size
+            if isinstance(outcome, Changed):
+                new_size = outcome.size
+                rows.append((key, put_in_flight(key, outcome, 0, stamp, position), old_size))
+            else:
+                resting_on = max(resting_on, since)
+            old_sizes.append(old_size)
+            new_sizes.append(new_size)
+        return rows, storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=new_sizes), resting_on
