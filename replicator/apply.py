@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeVar
 
-from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -85,6 +85,8 @@ class RegionApplier:
         for _ in range(TRIES_MAX):
             try:
                 return await work()
+            except PartitionSplitError:
+                continue  # the children inherit the accepted positions, so they ignore what the parent has applied
             except StalePlanError:
                 await self._catalog.refresh()
             except NotInRegionError as error:
@@ -104,7 +106,7 @@ class RegionApplier:
                     life=request.table.life, source=request.source, position=request.position, rows=rows
                 ),
             )
-            for rows in by_partition(self._catalog.topology, table, request.rows)
+            for rows in by_partition(self._requests.topology, table, request.rows)
         ]
         reply = regions_pb2.ApplyReply(taken=request.position)
         for result in await self._requests.call_all(calls):
@@ -119,7 +121,7 @@ class RegionApplier:
 
     async def _mend(self, request: regions_pb2.MendRequest) -> regions_pb2.MendReply:
         table = named_table(self._catalog.topology, self._region, request.table)
-        return await mend(self._requests, self._catalog.topology, table, request.rows, request.read_ms)
+        return await mend(self._requests, self._requests.topology, table, request.rows, request.read_ms)
 
 
 async def mend(

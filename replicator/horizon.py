@@ -133,7 +133,7 @@ class Horizon:
         for region, number in regions:
             for partition in self._catalog.topology.partitions_of(table.id):
                 read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)
-                reply = await self._requests.call(Call(table, partition.low, read))
+                reply = await self._requests.call(Call.to(partition, table, read))
                 state = reply.region
                 tombstones = tombstones or state.tombstones
                 if region:
@@ -163,6 +163,6 @@ class Horizon:
         for partition in self._catalog.topology.partitions_of(table.id):
             for _ in range(SLICES_MAX):
                 drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans)
-                reply = await self._requests.call(Call(table, partition.low, drop))
+                reply = await self._requests.call(Call.to(partition, table, drop))
                 if not reply.write.more:
                     break

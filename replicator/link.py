@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.topology import Topology
+from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import replica_of
@@ -79,6 +79,10 @@ class RegionLinkHost(Protocol):
         """The newest view of the region's own catalog."""
         ...
 
+    def update_links(self) -> None:
+        """Start and stop links to match `topology`."""
+        ...
+
 
 class Link:
     """Replicates one partition to one region."""
@@ -90,6 +94,7 @@ class Link:
         self._sleep = sleep
         self._taken = 0
         self._failures = 0
+        self._sealed = False
         self._state_at = 0.0
 
     async def run(self) -> None:
@@ -98,7 +103,7 @@ class Link:
             try:
                 await self._sleep(await self._step())
                 self._failures = 0
-            except StalePlanError:  # the table was changed: a newer view comes by itself
+            except StalePlanError:  # the table changed or the partition split: a newer view comes by itself
                 await self._sleep(CHANGED_SECONDS)
             except (ApiError, PeerError, LinkError) as error:
                 self._failed(str(error))
@@ -112,15 +117,19 @@ class Link:
 
     async def _step(self) -> float:
         """Read and send one batch, and return the delay before the next. Raises ApiError, PeerError, LinkError."""
-        table, low = self._table()
+        table, partition = self._table()
+        if partition.state is PartitionState.SEALED and not self._sealed:
+            self._sealed = True
+            self._host.update_links()
         read = storage_pb2.ReadChanges(
             number=self.key.number,
             after=self._taken,
             confirmed=self._taken,
             wait_ms=WAIT_MS,
             reader=self._host.reader,
+            expect_active=partition.state is PartitionState.ACTIVE,
         )
-        reply = await self._host.requests.call(Call(table, low, read))
+        reply = await self._host.requests.call(Call.to(partition, table, read))
         if not reply.HasField("changes"):
             raise LinkError(reply.failure.message or "The leader does not tell its changes")
         changes = reply.changes
@@ -129,28 +138,28 @@ class Link:
             self.state.filled = self.state.filled or changes.filled
             self.state.waiting = self.state.waiting_since_ms = 0
             return STANDBY_SECONDS
-        await self._ask_state(table, low)
+        await self._ask_state(table, partition)
         if changes.rows:
             await self._send(table, changes)
         self._taken = max(self._taken, changes.next)
         self.state.filled = self.state.filled or changes.filled
         return 0.0
 
-    def _table(self) -> tuple[Table, bytes]:
-        """The table as it is now, and the lower end of the partition."""
+    def _table(self) -> tuple[Table, Partition]:
+        """The table and the partition as they are now."""
         topology = self._host.topology
         table, partition = topology.table(self.key.table), topology.partition(self.key.partition)
         if table is None or partition is None:
             raise LinkError("The table is gone")
-        return table, partition.low
+        return table, partition
 
-    async def _ask_state(self, table: Table, low: bytes) -> None:
+    async def _ask_state(self, table: Table, partition: Partition) -> None:
         now = self._host.clock.boottime()
         if now - self._state_at < STATE_SECONDS:
             return
         self._state_at = now
         read = storage_pb2.ReadRegion(number=self.key.number, taken=self._taken)
-        reply = await self._host.requests.call(Call(table, low, read))
+        reply = await self._host.requests.call(Call.to(partition, table, read))
         if reply.HasField("region"):
             self.state.waiting = reply.region.waiting
             self.state.waiting_since_ms = reply.region.waiting_since_ms
@@ -200,12 +209,12 @@ class Link:
 def wanted_links(
     tables: list[Table], topology: Topology, readers: Callable[[Table], tuple[RegionReplica, ...]]
 ) -> set[LinkKey]:
-    """The links that there should be."""
+    """The links that there should be. A sealed partition keeps its links until it is dropped."""
     return {
         LinkKey(table.id, partition.id, replica.region, replica.number, replica.since)
         for table in tables
         if table.status not in ("CREATING", "DELETING")
         for replica in readers(table)
         if replica.state != "CREATING"
-        for partition in topology.partitions_of(table.id)
+        for partition in (*topology.sealed_partitions_of(table.id), *topology.partitions_of(table.id))
     }

@@ -85,8 +85,8 @@ class Replicator:
 
     @property
     def topology(self) -> Topology:
-        """The newest view of the region's own catalog."""
-        return self.catalog.topology
+        """The newest view of the region's own catalog, with the splits that it does not show yet."""
+        return self.requests.topology
 
     @property
     def address(self) -> str:
@@ -133,9 +133,9 @@ class Replicator:
 
     async def _membership_round(self) -> None:
         await self.membership.round()
-        self._follow()
+        self.update_links()
 
-    def _follow(self) -> None:
+    def update_links(self) -> None:
         """Start and stop links to match the catalog."""
         wanted = wanted_links(self.catalog.global_tables(), self.topology, readers_of)
         for key in [key for key in self._links if key not in wanted]:
@@ -170,9 +170,9 @@ class Replicator:
         return sum(await fan_out(self.requests, table.id, count))
 
     def _filled(self, table: Table, replica: RegionReplica) -> bool:
-        links = self._links_of(table, replica)
-        partitions = self.topology.partitions_of(table.id)
-        return len(links) == len(partitions) and all(link.state.filled for link in links)
+        """A child is filled only after its parent's part has arrived, so sealed partitions do not count."""
+        filled = {link.key.partition for link in self._links_of(table, replica) if link.state.filled}
+        return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
 
     def _cut_off(self, table: Table, replica: RegionReplica) -> bool:
         return any(link.state.cut_off for link in self._links_of(table, replica))

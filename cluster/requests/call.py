@@ -33,12 +33,15 @@ NodeOperation: TypeAlias = (
 )
 
 _ONE_ITEM: Final = frozenset({storage_pb2.Get, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
-_CHANGE_READS: Final = frozenset({storage_pb2.ReadStream, storage_pb2.ReadChanges, storage_pb2.ReadRegion})
 
 
 def reads_changes(operation: NodeOperation) -> bool:
     """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""
-    return type(operation) in _CHANGE_READS
+    if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges):
+        return not operation.expect_active
+    if isinstance(operation, storage_pb2.Statistics):
+        return bool(operation.reader)
+    return isinstance(operation, storage_pb2.ReadRegion)
 
 
 class Call(msgspec.Struct):

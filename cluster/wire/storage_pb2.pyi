@@ -217,10 +217,12 @@ class Query(_message.Message):
     def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ...) -> None: ...
 
 class Statistics(_message.Message):
-    __slots__ = ("index_wait",)
+    __slots__ = ("index_wait", "reader")
     INDEX_WAIT_FIELD_NUMBER: _ClassVar[int]
+    READER_FIELD_NUMBER: _ClassVar[int]
     index_wait: IndexWait
-    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ...) -> None: ...
+    reader: bytes
+    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ...) -> None: ...
 
 class IndexWait(_message.Message):
     __slots__ = ("index_table", "position", "wait_ms")
@@ -253,7 +255,7 @@ class IndexRow(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., stored: _Optional[bytes] = ..., position: _Optional[int] = ...) -> None: ...
 
 class ReadStream(_message.Message):
-    __slots__ = ("label", "position", "number", "limit", "max_bytes", "since_ms", "shard", "list_shards")
+    __slots__ = ("label", "position", "number", "limit", "max_bytes", "since_ms", "shard", "list_shards", "expect_active")
     LABEL_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -262,6 +264,7 @@ class ReadStream(_message.Message):
     SINCE_MS_FIELD_NUMBER: _ClassVar[int]
     SHARD_FIELD_NUMBER: _ClassVar[int]
     LIST_SHARDS_FIELD_NUMBER: _ClassVar[int]
+    EXPECT_ACTIVE_FIELD_NUMBER: _ClassVar[int]
     label: str
     position: int
     number: int
@@ -270,7 +273,8 @@ class ReadStream(_message.Message):
     since_ms: int
     shard: int
     list_shards: int
-    def __init__(self, label: _Optional[str] = ..., position: _Optional[int] = ..., number: _Optional[int] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., since_ms: _Optional[int] = ..., shard: _Optional[int] = ..., list_shards: _Optional[int] = ...) -> None: ...
+    expect_active: bool
+    def __init__(self, label: _Optional[str] = ..., position: _Optional[int] = ..., number: _Optional[int] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., since_ms: _Optional[int] = ..., shard: _Optional[int] = ..., list_shards: _Optional[int] = ..., expect_active: bool = ...) -> None: ...
 
 class Action(_message.Message):
     __slots__ = ("put", "update", "delete", "check")
@@ -399,18 +403,20 @@ class RegionalRow(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., body: _Optional[bytes] = ..., deleted: bool = ..., size: _Optional[int] = ..., stamp: _Optional[int] = ..., region: _Optional[str] = ..., position: _Optional[int] = ...) -> None: ...
 
 class ReadChanges(_message.Message):
-    __slots__ = ("number", "after", "confirmed", "wait_ms", "reader")
+    __slots__ = ("number", "after", "confirmed", "wait_ms", "reader", "expect_active")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     READER_FIELD_NUMBER: _ClassVar[int]
+    EXPECT_ACTIVE_FIELD_NUMBER: _ClassVar[int]
     number: int
     after: int
     confirmed: int
     wait_ms: int
     reader: int
-    def __init__(self, number: _Optional[int] = ..., after: _Optional[int] = ..., confirmed: _Optional[int] = ..., wait_ms: _Optional[int] = ..., reader: _Optional[int] = ...) -> None: ...
+    expect_active: bool
+    def __init__(self, number: _Optional[int] = ..., after: _Optional[int] = ..., confirmed: _Optional[int] = ..., wait_ms: _Optional[int] = ..., reader: _Optional[int] = ..., expect_active: bool = ...) -> None: ...
 
 class ReadRegion(_message.Message):
     __slots__ = ("number", "settle_ms", "taken")
@@ -619,16 +625,18 @@ class Failure(_message.Message):
     def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ...) -> None: ...
 
 class StatisticsReply(_message.Message):
-    __slots__ = ("items", "size", "local_indexes", "index_lacks")
+    __slots__ = ("items", "size", "local_indexes", "index_lacks", "reader_position")
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     LOCAL_INDEXES_FIELD_NUMBER: _ClassVar[int]
     INDEX_LACKS_FIELD_NUMBER: _ClassVar[int]
+    READER_POSITION_FIELD_NUMBER: _ClassVar[int]
     items: int
     size: int
     local_indexes: _containers.RepeatedCompositeFieldContainer[IndexStatistics]
     index_lacks: int
-    def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ..., local_indexes: _Optional[_Iterable[_Union[IndexStatistics, _Mapping]]] = ..., index_lacks: _Optional[int] = ...) -> None: ...
+    reader_position: int
+    def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ..., local_indexes: _Optional[_Iterable[_Union[IndexStatistics, _Mapping]]] = ..., index_lacks: _Optional[int] = ..., reader_position: _Optional[int] = ...) -> None: ...
 
 class StreamReply(_message.Message):
     __slots__ = ("known", "first", "end", "trimmed", "applied", "records", "next_position", "next_number", "no_shard", "rolled_over", "shards")

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from operator import itemgetter
 from typing import Any
 
 import orjson
 
+from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.context import RequestContext
-from trizone.router.operations.replies import failure
-from trizone.router.plan import Call, Plan, Work
-from trizone.router.shard_ids import FIRST, first_after, parse_shard_id, shard_id
+from trizone.router.plan import Plan, Work
+from trizone.router.shard_ids import FIRST, first_after, shard_id
+from trizone.router.stream_partitions import find_shard, lacks_stream, read_partitions
 from trizone.router.streams import RecordPosition, find_stream, sequence_number, shard_start, stream_arn
 from trizone.router.tables.description_parts import key_schema
 
@@ -58,24 +58,26 @@ def _status(table: Table, stream: TableStream) -> str:
 async def _shards(
     table: Table, stream: TableStream, parent: str, after: str, limit: int, context: RequestContext
 ) -> list[dict[str, Any]]:
-    """The shards after an id, in the order of ids, up to `limit` of each partition; with `parent` only its child."""
+    """The shards after an id, in the order of ids, up to `limit` of each partition; with `parent` its children."""
     if table.status == "CREATING":
         return []
-    partitions = context.catalog.topology.partitions_of(table.id)
-    if parent:
-        found = parse_shard_id(parent, stream, partitions)
-        starts = [] if found is None else [found]
-    else:
-        starts = [(partition, first_after(after, stream, partition.id)) for partition in partitions]
-    read = partial(storage_pb2.ReadStream, label=stream.label, list_shards=limit)
-    calls = [Call(table, each.low, read(shard=start), request_id=context.request_id) for each, start in starts]
-    shards = []
-    for (partition, _), reply in zip(starts, await context.executor.call_all(calls), strict=True):
-        if isinstance(reply, ApiError):
-            raise reply
-        if reply.HasField("failure"):
-            raise failure(reply)
-        shards += [_described(shard, stream, partition.id) for shard in _listed(reply.stream)]
+    found = await find_shard(parent, table, stream, context) if parent else None
+
+    def read(partition: Partition) -> storage_pb2.ReadStream | None:
+        if not parent:
+            start = first_after(after, stream, partition.id)
+        elif found is not None and found[0].id in (partition.id, partition.parent):
+            start = found[1]
+        else:
+            return None
+        return storage_pb2.ReadStream(label=stream.label, shard=start, list_shards=limit)
+
+    shards = [
+        _described(shard, stream, partition, reply.first)
+        for partition, reply in await read_partitions(table, read, context)
+        if not lacks_stream(partition, stream, reply)
+        for shard in _listed(reply)
+    ]
     if parent:
         shards = [shard for shard in shards if shard.get("ParentShardId") == parent]
     return sorted((shard for shard in shards if shard["ShardId"] > after), key=itemgetter("ShardId"))
@@ -88,11 +90,14 @@ def _listed(reply: storage_pb2.StreamReply) -> Sequence[storage_pb2.StreamShard]
     return [storage_pb2.StreamShard(first=reply.first, end=reply.end if reply.known else reply.first + 1)]
 
 
-def _described(shard: storage_pb2.StreamShard, stream: TableStream, partition: int) -> dict[str, Any]:
+def _described(shard: storage_pb2.StreamShard, stream: TableStream, partition: Partition, first: int) -> dict[str, Any]:
+    """`first`: where the stream begins in the partition. The parent of the shard that opens there was split."""
     numbers = {"StartingSequenceNumber": sequence_number(shard_start(shard.first))}
     if shard.end:
         numbers["EndingSequenceNumber"] = sequence_number(RecordPosition(shard.end))
-    described = {"ShardId": shard_id(stream, partition, shard.shard), "SequenceNumberRange": numbers}
+    described = {"ShardId": shard_id(stream, partition.id, shard.shard), "SequenceNumberRange": numbers}
     if shard.shard != FIRST:
-        described["ParentShardId"] = shard_id(stream, partition, shard.parent)
+        described["ParentShardId"] = shard_id(
+            stream, partition.parent if shard.first == first else partition.id, shard.parent
+        )
     return described

@@ -10,6 +10,9 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
+from trizone.router.stream_partitions import (
+    find_partition,
+)
 from trizone.router.stream_records import shown_record
 from trizone.router.streams import (
     GET_RECORDS_BYTES_MAX,
@@ -31,9 +34,11 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         table, stream = await find_stream(arn, context)
-        partition = context.catalog.topology.partition(iterator.partition)
-        if table.id != iterator.table or partition is None:
+        if table.id != iterator.table:
             raise resource_not_found(f"Requested resource not found: Stream: {arn} not found")
+        partition = await find_partition(iterator.partition, table, stream, context)
+        if partition is None:
+            raise trimmed_data()
         read = storage_pb2.ReadStream(
             label=stream.label,
             shard=iterator.shard,
@@ -42,12 +47,12 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             limit=body.get("Limit", RECORDS_MAX),
             max_bytes=GET_RECORDS_BYTES_MAX,
         )
-        reply = (await context.executor.call(Call(table, partition.low, read, request_id=context.request_id))).stream
-        if reply.no_shard or 0 < iterator.place.position <= reply.trimmed:
+        reply = (await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))).stream
+        if reply.no_shard or not (reply.known or stream.disabled) or 0 < iterator.place.position <= reply.trimmed:
             raise trimmed_data()
         records = [shown_record(record, stream, partition.id, context.region) for record in reply.records]
         answer: dict[str, Any] = {"Records": records}
-        if not (stream.disabled and not reply.known) and not 0 < reply.end <= reply.next_position:
+        if reply.known and not 0 < reply.end <= reply.next_position:
             place = RecordPosition(reply.next_position, reply.next_number)
             following = iterator._replace(place=place, issued_ms=int(context.clock.wall() * 1000))
             answer["NextShardIterator"] = encode_iterator(following, arn)

@@ -10,7 +10,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
-from trizone.router.shard_ids import parse_shard_id
+from trizone.router.stream_partitions import find_shard, lacks_stream
 from trizone.router.streams import (
     HORIZON,
     RecordPosition,
@@ -39,14 +39,16 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     async def run() -> bytes:
         table, stream = await find_stream(body["StreamArn"], context)
         arn = body["StreamArn"]
-        found = parse_shard_id(body["ShardId"], stream, context.catalog.topology.partitions_of(table.id))
+        found = await find_shard(body["ShardId"], table, stream, context)
         if found is None:
             raise _no_shard()
         partition, shard = found
         read = storage_pb2.ReadStream(label=stream.label, shard=shard)
         if kind == "AT_TIMESTAMP":
             read.since_ms = int(min(max(1, body["Timestamp"] * 1000), TIME_MS_MAX))
-        reply = await context.executor.call(Call(table, partition.low, read, request_id=context.request_id))
+        reply = await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))
+        if reply.stream.no_shard or lacks_stream(partition, stream, reply.stream):
+            raise _no_shard()
         place = _place(body, reply.stream)
         iterator = ShardIterator(table.id, stream.label, partition.id, place, int(context.clock.wall() * 1000), shard)
         return orjson.dumps({"ShardIterator": encode_iterator(iterator, arn)})
@@ -61,8 +63,6 @@ def _no_shard() -> ApiError:
 def _place(body: dict[str, Any], reply: storage_pb2.StreamReply) -> RecordPosition:
     """Where the iterator begins. Raises ApiError."""
     kind = body["ShardIteratorType"]
-    if reply.no_shard:
-        raise _no_shard()
     if kind == "TRIM_HORIZON":
         return HORIZON
     if kind == "AT_TIMESTAMP":

@@ -31,8 +31,8 @@ class Followers:
         requests: Executor,
         report: Callable[[], None],
     ) -> None:
-        self.loop = ReaderLoop(clock, replicas, report)
-        self.indexes = Propagation(self.loop, clock, topology, requests)
+        self.loop = ReaderLoop(clock, replicas, requests, report)
+        self.indexes = Propagation(self.loop, clock, requests)
         self.regions = Regions(self.loop, clock, settings.region_retention)
         self.loop.register(STREAM, Consumer(StreamTrimming, retention=settings.stream_retention))
         self._rollover = ShardRollover(

@@ -10,11 +10,13 @@ These rules ensure that a leader change neither loses nor duplicates a row:
   partition's log; the next leader resumes there and resends some rows.
 - A touch (a backfill entry) sends the current item, which may be newer than the touch. The changes in between follow
   and end with the same row.
+- When an index partition splits, both children inherit its accepted positions. Unacknowledged rows are queued again for
+  their new owners before any later row.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Set
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
@@ -157,7 +159,7 @@ class IndexFeed:
     # --- in ---
 
     def change(self, images: Images, position: int, route: Callable[[bytes], int]) -> None:
-        """Queue the index rows for a change. `route` maps a hash to its index partition."""
+        """Queue the index rows for a change. `route` maps a row key to its index partition."""
         old, new = self._entry(images.key, images.before), self._entry(images.key, images.after)
         if old == new:
             return
@@ -195,7 +197,19 @@ class IndexFeed:
         self.waiting_rows += sign
         self._waiting_bytes += sign * _bytes_of(row)
 
+    def reroute(self, partitions: Set[int], route: Callable[[bytes], int]) -> None:
+        """Move the rows of destinations that are not among these partitions. Their requests in flight are given up."""
+        for id_ in [id_ for id_ in self._destinations if id_ not in partitions]:
+            if (sent := self._destinations[id_].sent) is not None:
+                self.failed(sent)
+            for key, row in self._destinations.pop(id_).waiting.items():
+                self._destinations.setdefault(route(key), _Destination()).waiting[key] = row
+
     # --- out ---
+
+    def awaits(self, batch: FedBatch) -> bool:
+        """Whether the batch is in flight, and was not given up by `reroute`."""
+        return batch.destination in self._destinations and self._destinations[batch.destination].sent is batch
 
     def batches(self) -> list[FedBatch]:
         """The next request for each idle partition. Marks them as in flight."""

@@ -7,7 +7,7 @@ a request are batched into the next one.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
@@ -16,7 +16,7 @@ from typing import NamedTuple
 from trizone.cluster.clock import Clock
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor as RequestExecutor
-from trizone.cluster.topology import Topology
+from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.change import Touch
 from trizone.dynamo.codec import verify
@@ -88,7 +88,6 @@ class IndexSender(Feed):
     def __init__(
         self,
         loop: ReaderLoop,
-        topology: Callable[[], Topology],
         requests: RequestExecutor,
         images: _SharedImages,
         hosted: HostedReplica,
@@ -96,7 +95,6 @@ class IndexSender(Feed):
     ) -> None:
         super().__init__(hosted, reader)
         self._loop = loop
-        self._topology = topology
         self._requests = requests
         self._images = images
         self.index_table = int(reader.id)
@@ -105,6 +103,7 @@ class IndexSender(Feed):
         self._table_name = schema.name
         index = next(each for each in schema.global_indexes if each.table == self.index_table)
         self._queue = IndexFeed(schema, index, reader.position)
+        self._partitions: Sequence[Partition] = ()
         self._waits = IndexWaits()
         self._began_at = hosted.partition.applied.position
 
@@ -115,12 +114,13 @@ class IndexSender(Feed):
 
     def wants(self) -> int | None:
         """Reads while the queue has room and the index's partitions are known."""
-        if self._queue.is_full or not self._topology().partitions_of(self.index_table):
+        if self._queue.is_full or not self._requests.topology.partitions_of(self.index_table):
             return None
         return self._queue.read_to
 
     def take(self, changes: ChangeSlice) -> None:
         """Queue the index rows that follow from the changes: none if an item is damaged."""
+        self._follow_splits()
         rows = self._images.of(changes)
         touched = {position: self._touched(row) for position, row in rows if isinstance(row, Touch)}
         for position, row in rows:
@@ -139,6 +139,7 @@ class IndexSender(Feed):
 
     def send(self) -> None:
         """Send the next batch to each idle index partition, and answer the waits that are over."""
+        self._follow_splits()
         for batch in self._queue.batches():
             self._send(batch)
         self._waits.check(self._queue)
@@ -164,22 +165,31 @@ class IndexSender(Feed):
             verify(key, stored)
         return items
 
+    def _follow_splits(self) -> None:
+        partitions = self._requests.topology.partitions_of(self.index_table)
+        if partitions and partitions is not self._partitions:
+            self._partitions = partitions
+            self._queue.reroute({each.id for each in partitions}, self._route)
+
     def _route(self, key: bytes) -> int:
-        return self._topology().partition_for(self.index_table, key).id
+        return self._requests.topology.partition_for(self.index_table, key).id
 
     def _send(self, batch: FedBatch) -> None:
-        table = self._topology().table(self.index_table)
+        table = self._requests.topology.table(self.index_table)
         if table is None:  # dropped, or not known here yet
             self._failed(batch)
             return
         write = storage_pb2.IndexWrite(
             source=self.hosted.partition_id, position=batch.position, rows=[_wire_row(row) for row in batch.rows]
         )
-        call = Call(table, batch.rows[0].key, write)
+        call = Call(table, batch.rows[0].key, write, partition=batch.destination)
         self._requests.submit(call, partial(self._answered, batch))
 
     def _answered(self, batch: FedBatch, result: storage_pb2.Reply | ApiError) -> None:
-        if isinstance(result, ApiError) or not result.HasField("write"):
+        self._follow_splits()
+        if not self._queue.awaits(batch):
+            self._loop.wake(self.hosted)
+        elif isinstance(result, ApiError) or not result.HasField("write"):
             self._failed(batch)
         else:
             self._queue.taken(batch)
@@ -193,12 +203,10 @@ class IndexSender(Feed):
 class Propagation:
     """The global indexes of all partitions that this node leads."""
 
-    def __init__(
-        self, loop: ReaderLoop, clock: Clock, topology: Callable[[], Topology], requests: RequestExecutor
-    ) -> None:
+    def __init__(self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor) -> None:
         self._loop = loop
         self._clock = clock
-        sender = partial(IndexSender, loop, topology, requests, _SharedImages())
+        sender = partial(IndexSender, loop, requests, _SharedImages())
         loop.register(INDEX, Consumer(sender, checkpoint_items=CHECKPOINT_ITEMS))
 
     def await_index(self, hosted: HostedReplica, wait: storage_pb2.IndexWait, responder: Responder) -> None:

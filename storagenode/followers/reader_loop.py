@@ -2,6 +2,8 @@
 
 It reads, backfills, sends, checkpoints and enforces retention. An applied entry, a reply or a role change wakes a
 partition. Delivery is at least once: a new leader resumes at the last checkpoint, and destinations ignore duplicates.
+
+After a split a reader finishes the sealed parent before it starts on a child, which keeps each item's changes in order.
 """
 
 from __future__ import annotations
@@ -10,12 +12,15 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from functools import partial
 from math import inf
 from typing import Final
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.followers.feed import Consumer, Feed
+from trizone.storagenode.followers.parent_wait import ParentWait
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.change_readers import NO_READERS, ChangeReaders
 from trizone.storagenode.state.change_slices import has_change, read_changes
@@ -42,6 +47,8 @@ class _OpenReader:
     fill_entry: int = 0
     """The position of the last backfill entry proposed."""
     filled: bool = False
+    parent: ParentWait | None = None
+    """Set until the reader has finished the parent partition."""
 
 
 @dataclass(slots=True, eq=False)
@@ -58,10 +65,15 @@ class ReaderLoop:
     """All readers of a node. `report` asks for an early report to auto-admin."""
 
     def __init__(
-        self, clock: Clock, replicas: Callable[[], Iterable[HostedReplica]], report: Callable[[], None]
+        self,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        requests: Executor,
+        report: Callable[[], None],
     ) -> None:
         self._clock = clock
         self._replicas = replicas
+        self._requests = requests
         self._report = report
         self._consumers: dict[str, Consumer] = {}
         self._led: dict[HostedReplica, _LedPartition] = {}
@@ -143,7 +155,10 @@ class ReaderLoop:
             return False
         more = self._read(hosted, led)
         for each in led.readers.values():
-            self._fill(hosted, each)
+            if each.parent is None:
+                self._fill(hosted, each)
+            else:
+                self.wake_later(hosted)
             each.feed.send()
         if any(map(self._checkpoint_due, led.readers.values())):
             self._checkpoint(hosted, led)
@@ -189,6 +204,10 @@ class ReaderLoop:
             consumer = self._consumers[reader.kind]
             each = before.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
             each.feed.reader, led.readers[reader.name] = reader, each
+            if reader.position >= state.span.start:
+                each.parent = None
+            elif each.parent is None:
+                each.parent = ParentWait(each.feed, self._requests, self._clock, partial(self.wake, hosted))
         for each in before.values():
             each.feed.close()
 
@@ -197,7 +216,7 @@ class ReaderLoop:
         applied, more = hosted.partition.applied.position, False
         by_position: dict[int, list[_OpenReader]] = {}
         for each in led.readers.values():
-            if (after := each.feed.wants()) is not None and after < applied:
+            if each.parent is None and (after := each.feed.wants()) is not None and after < applied:
                 by_position.setdefault(after, []).append(each)
         for after, readers in by_position.items():
             try:
@@ -213,7 +232,7 @@ class ReaderLoop:
 
     def _fill(self, hosted: HostedReplica, each: _OpenReader) -> None:
         fill = each.feed.reader.fill
-        if fill is None or each.filled:
+        if fill is None or each.filled or hosted.partition.readers.span.end:
             return
         if each.feed.filled:
             each.filled = True
@@ -223,9 +242,11 @@ class ReaderLoop:
             each.fill_entry = 0 if entry is None else hosted.propose(entry)
 
     def _checkpoint_due(self, each: _OpenReader) -> bool:
+        if each.parent is not None or each.feed.hosted.partition.readers.span.end:  # a child waits for this
+            return bool(_progress(each))
         waited = self._clock.boottime() - each.checkpointed_at
         is_due = each.items >= each.consumer.checkpoint_items or waited > each.consumer.checkpoint_seconds
-        return is_due and _has_progress(each.feed)
+        return is_due and bool(_progress(each))
 
     def _checkpoint(self, hosted: HostedReplica, led: _LedPartition) -> None:
         """Record the confirmed positions in the partition's log."""
@@ -233,14 +254,21 @@ class ReaderLoop:
             return
         positions = {}
         for name, each in led.readers.items():
-            if _has_progress(each.feed):
-                positions[name] = each.feed.confirmed
+            if position := _progress(each):
+                positions[name] = position
                 each.checkpointed_at, each.items = self._clock.boottime(), 0
         if positions:
             led.checkpoint_entry = hosted.propose(encode_read(positions))
 
 
-def _has_progress(feed: Feed) -> bool:
-    """Whether a checkpoint would free a change row. An idle partition therefore writes nothing."""
+def _progress(each: _OpenReader) -> int:
+    """The position to checkpoint, or 0. It must free a change row or pass a split, so idle partitions write nothing."""
+    feed, span = each.feed, each.feed.hosted.partition.readers.span
+    if each.parent is not None:
+        return span.start if each.parent.is_over() else 0
     position, confirmed = feed.reader.position, feed.confirmed
-    return confirmed > position and has_change(feed.hosted.store, position, confirmed)
+    if confirmed > position and (
+        position < span.end <= confirmed or has_change(feed.hosted.store, position, confirmed)
+    ):
+        return confirmed
+    return 0

@@ -33,6 +33,7 @@ class _LongPoll:
 
     responder: Responder
     wait_ms: int
+    expects_active: bool
     found: reads.Slice
     timer: asyncio.TimerHandle | None = None
 
@@ -65,7 +66,7 @@ class RegionFeed(Feed):
             self._confirmed = request.confirmed
         self._answer()
         nothing = reads.Slice([], max(request.after, self.reader.position), False)
-        self._poll = _LongPoll(responder, min(request.wait_ms, WAIT_MS_MAX), nothing)
+        self._poll = _LongPoll(responder, min(request.wait_ms, WAIT_MS_MAX), request.expect_active, nothing)
 
     def wants(self) -> int | None:
         """Reads only while a replicator waits."""
@@ -88,7 +89,10 @@ class RegionFeed(Feed):
         poll = self._poll
         if poll is None:
             return
-        if poll.found.rows or poll.found.more or not poll.wait_ms:
+        end = self.hosted.partition.readers.span.end
+        # The children wait until the replicator has learned of the split and confirmed the parent's end.
+        announces_end = end and (poll.expects_active or self.confirmed < end <= poll.found.next)
+        if poll.found.rows or poll.found.more or not poll.wait_ms or announces_end:
             self._answer()
         elif poll.timer is None:
             poll.timer = asyncio.get_running_loop().call_later(poll.wait_ms / 1000, self._answer)

@@ -85,7 +85,8 @@ class Regions:
         led, partition = self._of(hosted), hosted.partition
         now_ms = int(self._clock.wall() * 1000)
         stamp = make_stamp(min(request.settle_ms, now_ms), 0)
-        if request.settle_ms and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
+        settles = request.settle_ms and not partition.readers.span.end
+        if settles and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
             partition.items.observe_stamp(stamp)
             led.clock_at = hosted.propose(encode_clock(stamp))
         return reads.state_of(hosted.store, partition.readers, request.number, request.taken)

@@ -18,7 +18,10 @@ class StreamTrimming(Feed):
         return encode_read({self.reader.name: position}) if position else None
 
     def _lists_shards(self, before_ms: int) -> bool:
-        """Whether a disabled stream has shards that readers must still find, even if they are empty."""
+        """Whether a stream that has ended here has shards that readers must still find, even if they are empty."""
+        readers = self.hosted.partition.readers
+        if 0 < readers.span.end == readers.streams[self.reader.id].end:
+            return readers.span.end_ms > before_ms
         schema, label = self.hosted.partition.applied_schema, self.reader.id
         stream = None if schema is None else stream_of(schema, label)
         return (

@@ -59,12 +59,15 @@ class ReadHandler:
             self._statistics(hosted, request.statistics, responder)
 
     def _statistics(self, hosted: HostedReplica, request: storage_pb2.Statistics, responder: Responder) -> None:
-        if not request.HasField("index_wait"):
+        if not (request.reader or request.HasField("index_wait")):
             responder.statistics(hosted.partition.statistics())
-        elif hosted.may_read():
-            self._propagation.await_index(hosted, request.index_wait, responder)
-        else:
+        elif not hosted.may_read():
             responder.refuse(hosted.not_serving())
+        elif request.reader:
+            position = hosted.partition.readers.positions.get(request.reader, 0)
+            responder.statistics(storage_pb2.StatisticsReply(reader_position=position))
+        else:
+            self._propagation.await_index(hosted, request.index_wait, responder)
 
     def _transact_get(self, hosted: HostedReplica, transact_get: storage_pb2.TransactGet, responder: Responder) -> None:
         if not hosted.may_read():

@@ -25,6 +25,8 @@ STREAM: Final = "stream"
 
 _POSITION = struct.Struct("<Q")
 _FILL = struct.Struct("<BQ")
+_SPAN = struct.Struct("<QQQQ")
+_SPAN_NAME: Final = b"change span"
 _READER: Final = b"reader "
 _CUT: Final = b"cut off "
 _REGION_FILL: Final = 1 << 63
@@ -70,6 +72,23 @@ class Fill(NamedTuple):
     """The last row key scanned. For a region, the full store key of the last item or tombstone."""
 
 
+class ChangeSpan(NamedTuple):
+    """The log positions of a partition's own changes.
+
+    They lie above `start`, where it was split from `parent`, and below `end`, where it was sealed at the time `end_ms`.
+    Each is 0 if there was no such split.
+    """
+
+    parent: int = 0
+    start: int = 0
+    end: int = 0
+    end_ms: int = 0
+
+    def save(self, batch: WriteBatch) -> None:
+        """Store the span."""
+        batch.meta[_SPAN_NAME] = _SPAN.pack(*self)
+
+
 class Reader(NamedTuple):
     """One reader of a partition. It needs no change row up to `position`.
 
@@ -100,12 +119,13 @@ class ChangeReaders:
     fills: Mapping[int, Fill] = field(default_factory=dict)
     streams: StreamRanges = field(default_factory=dict)
     cut_off: frozenset[int] = frozenset()
+    span: ChangeSpan = field(default_factory=ChangeSpan)
     follows: bool = field(init=False, compare=False)
     """Whether new writes need change rows."""
 
     def __post_init__(self) -> None:
         streamed = any(not stream.end for stream in self.streams.values())
-        object.__setattr__(self, "follows", bool(self.positions) or streamed)
+        object.__setattr__(self, "follows", not self.span.end and (bool(self.positions) or streamed))
 
     def __bool__(self) -> bool:
         return bool(self.positions or self.streams)
@@ -129,12 +149,13 @@ class ChangeReaders:
         """Whether a backfill step is unconfirmed. It names only keys, so a sealed partition must keep its items."""
         return any(each.fill is not None and each.position < each.fill.position for each in self.all)
 
-    def drained(self, sealed_at: int) -> bool:
-        """Whether no reader needs a partition that was sealed at this position.
+    @property
+    def drained(self) -> bool:
+        """Whether the partition is sealed and no reader needs it any more.
 
         A region that was cut off counts until it leaves the table, because only this partition knows of the gap.
         """
-        return not self.cut_off and (not self or self.passed >= sealed_at)
+        return bool(self.span.end) and not self.cut_off and (not self or self.passed >= self.span.end)
 
     @property
     def passed(self) -> int:
@@ -161,8 +182,9 @@ class ChangeReaders:
             batch.meta[_fill_name(fill)] = _encode_fill(fills[fill]) if fill in fills else None
         for number in self.cut_off - cut_off:
             batch.meta[_CUT + b"%d" % number] = None
-        streams = stream_ranges.with_schema(self.streams, table, position, batch)
-        return ChangeReaders(positions, fills, streams, cut_off)
+        current = "" if table.stream is None or self.span.end else table.stream.label
+        streams = stream_ranges.with_current(self.streams, current, position, batch)
+        return ChangeReaders(positions, fills, streams, cut_off, self.span)
 
     def without_region(self, number: int, batch: WriteBatch) -> ChangeReaders:
         """After a region was cut off."""
@@ -177,6 +199,7 @@ class ChangeReaders:
             {other: state for other, state in self.fills.items() if other != fill},
             self.streams,
             self.cut_off | {number},
+            self.span,
         )
 
     def read(self, command: ReadCommand, batch: WriteBatch) -> ChangeReaders:
@@ -191,7 +214,7 @@ class ChangeReaders:
 
     def touched(self, command: TouchCommand, position: int, batch: WriteBatch) -> ChangeReaders:
         """The state after the backfill entry at `position`."""
-        if command.index not in self.fills:
+        if command.index not in self.fills or self.span.end:
             return self
         fill = Fill(command.done, position, command.through)
         batch.meta[_fill_name(command.index)] = _encode_fill(fill)
@@ -200,8 +223,8 @@ class ChangeReaders:
 
 def load_readers(store: Store, table: Table | None) -> ChangeReaders:
     """The applied state's readers; `table` is the schema."""
-    streams = load_ranges(store)
-    if table is None or not (reader_names(table) or streams):
+    streams, row = load_ranges(store), store.meta(_SPAN_NAME)
+    if table is None or not (reader_names(table) or streams or row):
         return NO_READERS
     numbers = [replica.number for replica in readers_of(table)]
     cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
@@ -215,7 +238,7 @@ def load_readers(store: Store, table: Table | None) -> ChangeReaders:
     fills = {
         fill: _decode_fill(_present(store.meta(_fill_name(fill)))) for fill in fill_ids(table) if fill not in gone_fills
     }
-    return ChangeReaders(positions, fills, streams, cut_off)
+    return ChangeReaders(positions, fills, streams, cut_off, ChangeSpan(*_SPAN.unpack(row)) if row else ChangeSpan())
 
 
 NO_READERS: Final = ChangeReaders(MappingProxyType({}), MappingProxyType({}), MappingProxyType({}))

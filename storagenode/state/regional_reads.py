@@ -148,7 +148,9 @@ def state_of(store: Store, readers: ChangeReaders, number: int, taken: int = 0) 
         if next(rows, None) is not None:
             reply.waiting = max(reply.waiting, applied.position - cursor)
             settled = min(settled, highest)
-    reply.settled = settled if reply.filled else 0
+    # A child does not know the parent's backlog, and a sealed parent does not know its children's.
+    speaks_for_range = readers.positions[region_reader(number)] >= readers.span.start and not readers.span.end
+    reply.settled = settled if reply.filled and speaks_for_range else 0
     return reply
 
 

@@ -11,7 +11,6 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
 
-from trizone.dynamo.table import Table
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -46,9 +45,8 @@ def stream_reader(label: str) -> bytes:
     return STREAM + label.encode()
 
 
-def with_schema(ranges: StreamRanges, table: Table, position: int, batch: WriteBatch) -> StreamRanges:
-    """After the entry at `position` that made `table` the schema."""
-    current = table.stream.label if table.stream is not None else ""
+def with_current(ranges: StreamRanges, current: str, position: int, batch: WriteBatch) -> StreamRanges:
+    """After the entry at `position`, which leaves only the stream labelled `current` open, or none if that is empty."""
     changed = dict(ranges)
     for label, known in ranges.items():
         if label != current and not known.end:

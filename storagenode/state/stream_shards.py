@@ -1,7 +1,8 @@
 """Where a partition's stream is cut into shards. Part of the applied state, so all leaders and routers agree.
 
 A shard is named by the time at which it opened, in milliseconds; a stream's first shard is 0. A SHARDS entry closes the
-open shard at its own position and opens the child there. A stream that never rolled over has no rows here.
+open shard at its own position and opens the child there. A stream that never rolled over has no rows here. The
+first shard after a split has a time too, and its parent is a shard of the sealed partition.
 
 * Named row "shard LABEL " and the shard (8, big endian): its parent (8) and the position at which it opened (8).
 * Named row "open shard LABEL": the newest shard (8).
@@ -76,10 +77,15 @@ def apply(command: ShardsCommand, position: int, ranges: StreamRanges, store: St
     if command.opened > newest == command.parent and not known.end:
         if newest == FIRST:
             batch.meta[_name(label, FIRST)] = _ROW.pack(FIRST, known.first)
-        batch.meta[_name(label, command.opened)] = _ROW.pack(newest, position)
-        batch.meta[_newest_name(label)] = _SHARD.pack(command.opened)
+        open_shard(label, command.opened, newest, position, batch)
     for shard in command.expired:
         batch.meta[_name(label, shard)] = None
+
+
+def open_shard(label: str, shard: int, parent: int, position: int, batch: WriteBatch) -> None:
+    """Open a shard at `position`."""
+    batch.meta[_name(label, shard)] = _ROW.pack(parent, position)
+    batch.meta[_newest_name(label)] = _SHARD.pack(shard)
 
 
 def remove_all(label: str, store: Store, batch: WriteBatch) -> None:

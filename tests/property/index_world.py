@@ -151,8 +151,8 @@ class Node:
         self.topology = TOPOLOGY
         self.leader = leader
         self._world = world
-        self.loop = ReaderLoop(self.clock, list, lambda: None)
-        self.propagation = Propagation(self.loop, self.clock, lambda: self.topology, cast(Any, self))
+        self.loop = ReaderLoop(self.clock, list, cast(Any, self), lambda: None)
+        self.propagation = Propagation(self.loop, self.clock, cast(Any, self))
 
     def submit(self, call: Call, done: Callable[[storage_pb2.Reply | ApiError], None]) -> None:
         message = Message(call, done)

@@ -38,7 +38,7 @@ class Recorder(Feed):
 
 @pytest.fixture
 def loop():
-    loop = ReaderLoop(ManualClock(), list, lambda: None)
+    loop = ReaderLoop(ManualClock(), list, None, lambda: None)
     loop.register(INDEX, Consumer(Recorder, checkpoint_items=3))
     return loop
 

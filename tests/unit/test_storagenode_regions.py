@@ -69,7 +69,7 @@ class World:
             propose=lambda payload: append(self.leader, payload),
             not_serving=lambda: common_pb2.Refusal(reason=common_pb2.Refusal.NOT_LEADER),
         )
-        self.loop = ReaderLoop(self.clock, list, lambda: None)
+        self.loop = ReaderLoop(self.clock, list, None, lambda: None)
         self.regions = Regions(self.loop, self.clock, RETENTION)
 
     def call_later(self, seconds: float, callback: Any) -> Any:
