@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from trizone.cluster.key_range import KeyRange
+from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.records import CatalogRecord
 from trizone.cluster.topology import (
     CatalogTable,
@@ -99,7 +99,13 @@ def partition_to_wire(partition: Partition) -> common_pb2.PartitionRecord:
         founders=partition.founders,
         parent=partition.parent,
         children=partition.children,
+        split=None if partition.split is None else split_to_wire(partition.split),
     )
+
+
+def split_to_wire(split: Split) -> common_pb2.Split:
+    """The wire form of a split."""
+    return common_pb2.Split(cut=split.cut, left=split.left, right=split.right)
 
 
 def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
@@ -120,6 +126,7 @@ def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
         tuple(record.founders),
         record.parent,
         tuple(record.children),
+        Split(record.split.cut, record.split.left, record.split.right) if record.HasField("split") else None,
     )
 
 

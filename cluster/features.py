@@ -42,6 +42,9 @@ class Feature(IntEnum):
     MULTI_WRITES = 6
     """Routers send the `Writes` message, for which leaders propose a WRITES entry."""
 
+    SPLITS = 7
+    """Partitions split: the SEAL entry, `Peer/Split`, and sealed partitions in the catalog."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

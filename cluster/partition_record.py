@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import IntEnum
 
-from trizone.cluster.key_range import KeyRange
+from trizone.cluster.key_range import KeyRange, Split
 
 
 class PartitionState(IntEnum):
@@ -74,6 +74,8 @@ class Partition:
     founders: tuple[int, ...] = ()
     parent: int = 0
     children: tuple[int, ...] = ()
+    split: Split | None = None
+    """The order to split. With an empty cut, the leader chooses one that halves the bytes."""
 
     def __post_init__(self) -> None:
         if not self.founders:

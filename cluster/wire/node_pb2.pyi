@@ -57,8 +57,40 @@ class JobProgress(_message.Message):
     checkpoint: bytes
     def __init__(self, job: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., finished: bool = ..., checkpoint: _Optional[bytes] = ...) -> None: ...
 
+class SplitMember(_message.Message):
+    __slots__ = ("node", "left", "right", "log_only")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    RIGHT_FIELD_NUMBER: _ClassVar[int]
+    LOG_ONLY_FIELD_NUMBER: _ClassVar[int]
+    node: int
+    left: int
+    right: int
+    log_only: bool
+    def __init__(self, node: _Optional[int] = ..., left: _Optional[int] = ..., right: _Optional[int] = ..., log_only: bool = ...) -> None: ...
+
+class SplitReport(_message.Message):
+    __slots__ = ("split", "done", "total", "obstacle", "impossible", "sealed_at", "members", "retirable")
+    SPLIT_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    IMPOSSIBLE_FIELD_NUMBER: _ClassVar[int]
+    SEALED_AT_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    RETIRABLE_FIELD_NUMBER: _ClassVar[int]
+    split: _common_pb2.Split
+    done: int
+    total: int
+    obstacle: str
+    impossible: bool
+    sealed_at: int
+    members: _containers.RepeatedCompositeFieldContainer[SplitMember]
+    retirable: bool
+    def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: bool = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: bool = ...) -> None: ...
+
 class ReplicaReport(_message.Message):
-    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only")
+    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "split")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -77,6 +109,7 @@ class ReplicaReport(_message.Message):
     LEARNERS_FIELD_NUMBER: _ClassVar[int]
     LACKS_STATE_FIELD_NUMBER: _ClassVar[int]
     LOG_ONLY_FIELD_NUMBER: _ClassVar[int]
+    SPLIT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     replica: int
     role: str
@@ -95,7 +128,8 @@ class ReplicaReport(_message.Message):
     learners: _containers.RepeatedScalarFieldContainer[int]
     lacks_state: bool
     log_only: bool
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ...) -> None: ...
+    split: SplitReport
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ...) -> None: ...
 
 class CatalogRequest(_message.Message):
     __slots__ = ("cluster_id",)

@@ -242,3 +242,53 @@ class BeatReply(_message.Message):
     sequence: int
     unfollowed: bytes
     def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ...) -> None: ...
+
+class SplitRequest(_message.Message):
+    __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    TO_NODE_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    REPLICA_FIELD_NUMBER: _ClassVar[int]
+    LOW_FIELD_NUMBER: _ClassVar[int]
+    HIGH_FIELD_NUMBER: _ClassVar[int]
+    CUT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    RIGHT_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    to_node: int
+    partition: int
+    replica: int
+    low: bytes
+    high: bytes
+    cut: bytes
+    left: int
+    right: int
+    def __init__(self, cluster_id: _Optional[str] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., replica: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., cut: _Optional[bytes] = ..., left: _Optional[int] = ..., right: _Optional[int] = ...) -> None: ...
+
+class SplitReply(_message.Message):
+    __slots__ = ("state", "copied_bytes", "obstacle")
+    class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        ABSENT: _ClassVar[SplitReply.State]
+        IDLE: _ClassVar[SplitReply.State]
+        BLOCKED: _ClassVar[SplitReply.State]
+        COPYING: _ClassVar[SplitReply.State]
+        READY: _ClassVar[SplitReply.State]
+        SEALED: _ClassVar[SplitReply.State]
+        NEEDS_ENTRY: _ClassVar[SplitReply.State]
+        RELEASED: _ClassVar[SplitReply.State]
+    ABSENT: SplitReply.State
+    IDLE: SplitReply.State
+    BLOCKED: SplitReply.State
+    COPYING: SplitReply.State
+    READY: SplitReply.State
+    SEALED: SplitReply.State
+    NEEDS_ENTRY: SplitReply.State
+    RELEASED: SplitReply.State
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    state: SplitReply.State
+    copied_bytes: int
+    obstacle: str
+    def __init__(self, state: _Optional[_Union[SplitReply.State, str]] = ..., copied_bytes: _Optional[int] = ..., obstacle: _Optional[str] = ...) -> None: ...

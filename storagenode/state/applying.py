@@ -21,6 +21,7 @@ from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
 from trizone.storagenode.state.index_commands import IndexWriteCommand, ReadCommand, TouchCommand
 from trizone.storagenode.state.index_rows import add_rows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
+from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
 from trizone.storagenode.state.regional import save_taken
 from trizone.storagenode.state.regional_commands import (
     ClockCommand,
@@ -41,6 +42,8 @@ LAST_DELETE: Final = b"last delete"
 """The name of the row that holds the position of the partition's last delete: a missing item's version."""
 
 _POSITION = struct.Struct("<Q")
+_AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsCommand, CutOffCommand)
+"""The commands that a sealed partition still applies. They change only named rows and change rows."""
 
 
 def last_delete(store: Store) -> int:
@@ -59,7 +62,8 @@ class WriteBatchBuilder:
         marks: Marks,
         readers: ChangeReaders,
         expiry: Expiry | None,
-        schema: Table | None = None,
+        schema: Table | None,
+        lineage: Lineage,
     ) -> None:
         """`schema` and the rest are those of the applied state."""
         before = store.applied()
@@ -72,6 +76,7 @@ class WriteBatchBuilder:
         self.last_delete = 0
         self.readers = readers
         self.expiry = expiry
+        self.lineage = lineage
         self.sources: dict[int, int] = {}  # source of index rows → its last applied position
         self.regional: dict[SourcePartition, int] = {}  # source in another region → its last applied position
         self._is_global = is_global(schema)
@@ -85,7 +90,8 @@ class WriteBatchBuilder:
         """Add one entry."""
         if entry.kind == NORMAL:
             command, position = commands.decode(entry.payload), entry.position
-            if operation_id := self._add_command(command, position):
+            takes_effect = self.lineage.seal is None or isinstance(command, _AFTER_SEAL)
+            if takes_effect and (operation_id := self._add_command(command, position)):
                 self.ids.append(operation_id)
                 self._positions.append(position)
         self._last = entry
@@ -125,6 +131,9 @@ class WriteBatchBuilder:
                 return 0
             case stream_shards.ShardsCommand():
                 stream_shards.apply(command, position, self.readers.streams, self._store, self.batch)
+                return 0
+            case SealCommand():
+                self.lineage = apply_seal(self.lineage, command, self._store, self.batch)
                 return 0
             case ExpiryCommand():
                 if self.expiry is not None:

@@ -10,6 +10,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 * PREPARE, COMMIT, CANCEL: see `transaction_commands`.
 * INDEX_WRITE, READ, TOUCH: see `index_commands`.
 * EXPIRY: see `expiry`.
+* SEAL: see `lineage`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regional_commands`.
 
 A command's number never changes its meaning (docs/data-format.md).
@@ -23,7 +24,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from trizone.storagenode.state import expiry, stream_shards, writes_command
+from trizone.storagenode.state import expiry, lineage, stream_shards, writes_command
 from trizone.storagenode.state import index_commands as indexes
 from trizone.storagenode.state import regional_commands as regional
 from trizone.storagenode.state import transaction_commands as transactions
@@ -71,6 +72,7 @@ Command: TypeAlias = (
     | regional.TombstonesCommand
     | regional.ClockCommand
     | regional.CutOffCommand
+    | lineage.SealCommand
 )
 
 
@@ -101,6 +103,7 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, regional.TOMBSTONES)): regional.decode_tombstones,
     bytes((FORMAT_VERSION, regional.CLOCK)): regional.decode_clock,
     bytes((FORMAT_VERSION, regional.CUT_OFF)): regional.decode_cut_off,
+    bytes((FORMAT_VERSION, lineage.SEAL)): lineage.decode_seal,
 }
 
 

@@ -18,12 +18,14 @@ from trizone.storagenode.storage.store import Store
 class Deduplication:
     """The operations that a partition remembers."""
 
-    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
+    def __init__(self, store: Store, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
+        """A new child copies its `parent`: reading millions of ids from the store would take seconds."""
         self.in_flight: InFlight[int, Result | WritesCommand] = in_flight.new_map()
-        self.unwritten = UnwrittenAnswers()
-        self.applied = OperationIds()
-        for row in store.operation_ids():
-            self.applied.add_all(*row)
+        self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
+        self.applied: OperationIds = OperationIds() if parent is None else parent.applied.copy()
+        if parent is None:
+            for row in store.operation_ids():
+                self.applied.add_all(*row)
 
     def knows_any(self, operation_ids: Sequence[int]) -> bool:
         """Whether any of these operations is a retry."""

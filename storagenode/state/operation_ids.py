@@ -64,6 +64,15 @@ class OperationIds:
     def __len__(self) -> int:
         return self._older.count + self._current.count
 
+    def copy(self) -> OperationIds:
+        """An independent copy. It shares the older generation, which never changes."""
+        other, current = OperationIds(), self._current
+        other._older, other._generation_ends_ms = self._older, self._generation_ends_ms
+        other._current = _Generation(current.number, current.first_position)
+        other._current.count = current.count
+        other._current.buckets = {bits: bucket.copy() for bits, bucket in current.buckets.items()}
+        return other
+
     def add_all(self, stamp_ms: int, ids: Iterable[int], positions: Iterable[int]) -> None:
         """These operations were done by the entries at these positions, the last of them stamped `stamp_ms`. Positions
         and stamps never fall; no id is 0."""

@@ -6,7 +6,7 @@ on the applied state plus the changes in flight. Reads see the applied state alo
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 
 from trizone.cluster.requests.older_writes import writes_of
@@ -32,6 +32,7 @@ from trizone.storagenode.state.indexes import (
 )
 from trizone.storagenode.state.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.items import Items, WriteEffect
+from trizone.storagenode.state.lineage import load_lineage
 from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
@@ -48,7 +49,7 @@ from trizone.storagenode.state.writes import (
 )
 from trizone.storagenode.state.writes_command import WritesCommand, encode_transact
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import SCHEMA, Applied, Store
+from trizone.storagenode.storage.store import SCHEMA, Applied, Store, WriteBatch
 
 __all__ = ["Answer", "Decision", "PartitionMachine", "Propose", "Repeat"]
 
@@ -56,10 +57,17 @@ __all__ = ["Answer", "Decision", "PartitionMachine", "Propose", "Repeat"]
 class PartitionMachine:
     """One replica's state machine over its store."""
 
-    def __init__(self, store: Store, *, item_collection_bytes_max: int = ITEM_COLLECTION_BYTES_MAX) -> None:
+    def __init__(
+        self,
+        store: Store,
+        *,
+        item_collection_bytes_max: int = ITEM_COLLECTION_BYTES_MAX,
+        parent: PartitionMachine | None = None,
+    ) -> None:
+        """`parent`: the sealed partition that `store` was just derived from."""
         self._store = store
         self.items = items = Items(store, item_collection_bytes_max)
-        self.deduplication = known = Deduplication(store, items.in_flight)
+        self.deduplication = known = Deduplication(store, items.in_flight, parent and parent.deduplication)
         self._transactions = Transactions(store, items, known.proposed)
         self._multi_writes = MultiWrites(items, self._transactions.tokens, known)
         self._last_delete = last_delete(store)
@@ -73,6 +81,10 @@ class PartitionMachine:
         self._may_have_changes = True
         self._set_schema(self._applied_schema, self._applied_local)
         self.row_sums = RowSums(store.applied().position, store.row_sum())
+        self.lineage = load_lineage(store)
+        self.split = None if self.lineage.seal is None else self.lineage.seal.split
+        self.observers: list[Callable[[WriteBatch], None]] = []
+        """Called after each write to the store. They must not raise."""
 
     def _set_schema(self, schema: Table | None, local: LocalIndexes | None) -> None:
         """Set the schema that requests are validated against."""
@@ -211,6 +223,7 @@ class PartitionMachine:
             self.readers,
             self.expiry,
             self._applied_schema,
+            self.lineage,
         )
         for entry in entries:
             builder.add(entry)
@@ -220,6 +233,8 @@ class PartitionMachine:
         self._store.write(batch)
         self.row_sums.add(entries[-1].position, self._store.row_sum())
         self._after_apply(builder)
+        for observer in self.observers:
+            observer(batch)
 
     def _changes_passed(self, builder: WriteBatchBuilder) -> int:
         """The position up to which change rows may be deleted: all, if no reader is left. 0: there are none."""
@@ -242,6 +257,8 @@ class PartitionMachine:
         self._index_rows.applied(builder.sources)
         self._regional.applied(builder.regional)
         self.readers, self.expiry = builder.readers, builder.expiry
+        if builder.lineage.seal is not None:
+            self.lineage, self.split = builder.lineage, builder.lineage.seal.split
         self.items.observe_stamp(builder.batch.applied.stamp)
         if builder.schema is not None:
             self._applied_schema, self._applied_local = builder.schema, builder.local

@@ -48,6 +48,12 @@ class UnwrittenAnswers:
         self._current[operation_id] = answer
         self._bytes += size
 
+    def copy(self) -> UnwrittenAnswers:
+        """An independent copy."""
+        other = UnwrittenAnswers()
+        other._current, other._older, other._bytes = self._current.copy(), self._older.copy(), self._bytes
+        return other
+
     def clear(self) -> None:
         """Discard the state of this leadership term."""
         self._current.clear()

@@ -56,12 +56,17 @@ VERSIONS: Final = {
     OPERATION_IDS: 2,
 }
 
+ROW_KEY_OFFSETS: Final = {ITEM: 1, TOMBSTONE: 1, LOCAL_INDEX: 3, COLLECTION: 1, EXPIRY: 17, PENDING: 1}
+"""Where the row key, or its hash, begins in the kinds of rows that have one. A split divides them by it."""
+
 FORMAT_KEY: Final = META + b"\x00format"
 APPLIED_KEY: Final = META + b"\x00applied"
 SUM_KEY: Final = META + b"\x00rows"
 """The sum of the rows' hashes (storagenode.storage.row_sums): version of what is summed u8, position u64, sum u128. A
 store without it, or with that of another position, is of an older release: it is summed when it is opened."""
 SUM_VERSION: Final = 1
+RELEASED_KEY: Final = META + b"\x00released"
+"""CRC-32 u32, position u64 at which this replica of a sealed partition deleted its children's rows."""
 _NAMED: Final = META + b"\x01"
 
 KEY_BYTES_MAX: Final = 1978
@@ -91,6 +96,14 @@ def prefix_end(prefix: bytes) -> bytes:
 def row_prefix(index: int) -> bytes:
     """The key prefix of the table's rows (0) or of a local index."""
     return LOCAL_INDEX + _NUMBER.pack(index) if index else ITEM
+
+
+def index_number(key: bytes) -> int | None:
+    """The inverse of `row_prefix`, for a whole key. None for rows of other kinds."""
+    kind = key[:1]
+    if kind == LOCAL_INDEX:
+        return int(_NUMBER.unpack_from(key, 1)[0])
+    return 0 if kind == ITEM else None
 
 
 def row_range(start: bytes, end: bytes, index: int = 0) -> tuple[bytes, bytes]:

@@ -24,7 +24,7 @@ from trizone.storagenode.storage.errors import StoreBroken
 
 _PERSON: Final = b"trizone rows 1"
 """BLAKE2b's personalisation: these hashes are like no others. The number is the version of what is hashed."""
-_MODULUS: Final = 1 << 128
+MODULUS: Final = 1 << 128
 _LENGTH: Final = struct.Struct("<H")
 _begun: Final = blake2b(digest_size=16, person=_PERSON).copy  # half the time of making a new one
 _number: Final = int.from_bytes
@@ -113,7 +113,7 @@ class RowWalk:
     @property
     def sum(self) -> int:
         """The sum of the rows visited so far."""
-        return self._sum % _MODULUS
+        return self._sum % MODULUS
 
     def begin(self) -> None:
         """Start a slice on the store's current view."""
@@ -184,7 +184,7 @@ class RowSum:
 
     def after(self, changes: Moved) -> int:
         """The sum as it is after these changes."""
-        return (self.value + sum([change for _, change in changes])) % _MODULUS
+        return (self.value + sum([change for _, change in changes])) % MODULUS
 
     def take(self, value: int, changes: Moved) -> None:
         """These changes are written; `value` is what `after` gave."""
@@ -196,7 +196,7 @@ class RowSum:
 def sum_of(rows: Generator[tuple[bytes, bytes], None, None]) -> int:
     """The sum over rows, for a store that has none yet."""
     with closing(rows) as found:
-        return sum(row_hash(key, value) for key, value in found if is_summed(key)) % _MODULUS
+        return sum(row_hash(key, value) for key, value in found if is_summed(key)) % MODULUS
 
 
 ALL: Final = (_ALL_LOW, _ALL_HIGH)

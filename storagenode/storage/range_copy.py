@@ -1,0 +1,131 @@
+"""Copies key ranges of one store into stores of other partitions, with their counts, sizes and row sums recomputed.
+
+The copy advances in short steps and holds no read transaction between them. The source may be written between steps
+if each of its writes is passed to `mirror`. The targets then always equal the source up to the copy's cursor.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from typing import Final, NamedTuple
+
+from trizone.cluster.key_range import KeyRange
+from trizone.dynamo import codec
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken, StoreError
+from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
+from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
+
+STEP_ROWS: Final = 256
+STEP_BYTES: Final = 512 << 10
+"""The bounds of one step, which runs on the source's writer thread."""
+
+KEYED: Final = frozenset(layout.ROW_KEY_OFFSETS)
+"""The kinds of rows that belong to one item or item collection."""
+
+_FIRST: Final = layout.meta_key(b"")
+"""The rows before this key describe the store itself."""
+_END: Final = b"\xff"
+_Row = tuple[bytes, bytes | None]
+
+
+class SourceDamaged(StoreError):  # noqa: N818
+    """A row of the source is corrupt, missing or spurious."""
+
+
+class Target(NamedTuple):
+    """An empty store and its range. With local indexes, no bound may lie inside an item collection."""
+
+    store: Store
+    keys: KeyRange
+
+
+class RangeCopy:
+    """Copies the rows of the given `kinds`: those in `KEYED` to the target that owns their key, the others to all.
+
+    The targets stay at position 0. The caller's first write to each gives it its position.
+    """
+
+    def __init__(self, source: Store, targets: Sequence[Target], kinds: Iterable[bytes]) -> None:
+        self.copied_bytes = 0
+        self._source = source
+        self._targets = targets
+        self._kinds = frozenset(kinds)
+        self._cursor = max(_FIRST, min(self._kinds))
+        self._shared_sum = 0
+
+    @property
+    def complete(self) -> bool:
+        """Whether the targets have all their rows."""
+        return self._cursor == _END
+
+    def step(self) -> int:
+        """Copy the next rows and return their bytes. Raises SourceDamaged, or a target's StoreError."""
+        try:
+            rows, size, cursor = self._read()
+        except (codec.CorruptItem, StoreBroken) as error:
+            raise SourceDamaged(str(error)) from error
+        if rows:
+            self._write(rows, None)
+        self._cursor = cursor
+        self.copied_bytes += size
+        return size
+
+    def mirror(self, batch: WriteBatch) -> None:
+        """Repeat a write of the source. Raises a target's StoreError, after which the copy is useless."""
+        cursor, kinds = self._cursor, self._kinds
+        self._write([row for row in layout.rows(batch) if _FIRST <= row[0] < cursor and row[0][:1] in kinds], batch)
+
+    def verify(self) -> None:
+        """Check a complete copy of all summed rows against the source's row sum. Raises SourceDamaged."""
+        total = sum(target.store.row_sum() - self._shared_sum for target in self._targets) + self._shared_sum
+        if total % MODULUS != self._source.row_sum():
+            raise SourceDamaged("its rows are not those that were written")
+
+    def _read(self) -> tuple[list[_Row], int, bytes]:
+        rows: list[_Row] = []
+        size = 0
+        for kind in sorted(kind for kind in self._kinds if kind >= self._cursor[:1]):
+            with closing(self._source.rows(max(kind, self._cursor), layout.prefix_end(kind))) as found:
+                for key, value in found:
+                    if len(rows) >= STEP_ROWS or size >= STEP_BYTES:
+                        return rows, size, key
+                    verify_row(key, value)
+                    rows.append((key, value))
+                    size += len(key) + len(value)
+        return rows, size, _END
+
+    def _write(self, rows: list[_Row], mirrored: WriteBatch | None) -> None:
+        shared = {key: value for key, value in rows if key[:1] not in KEYED}
+        for key, value in shared.items():
+            if is_summed(key):
+                self._shared_sum += row_hash(key, value) - row_hash(key, self._targets[0].store.row(key))
+        keyed = [(key[at:], key, value) for key, value in rows if (at := layout.ROW_KEY_OFFSETS.get(key[:1]))]
+        for store, keys in self._targets:
+            low, high = keys.low, keys.high
+            owned = {key: value for row_key, key, value in keyed if low <= row_key < high}
+            batch = WriteBatch(self._counted(store, owned, replaces=mirrored is not None), rows=owned | shared)
+            if mirrored is not None:
+                batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
+                batch.forget_changes_to = mirrored.forget_changes_to
+            if batch.rows or batch.applied != store.applied():
+                store.write(batch)
+
+    def _counted(self, store: Store, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:
+        """The counts of `store` once it has these rows."""
+        before = store.applied()
+        indexes = before.indexes or (IndexCount(),) * len(self._source.applied().indexes)
+        counts = [[before.items, before.size], *map(list, indexes)]
+        for key, value in rows.items():
+            if (number := layout.index_number(key)) is None:
+                continue
+            count = counts[number]
+            if value is not None:
+                count[0] += 1
+                count[1] += codec.size_of(value)
+            if replaces and (old := store.row(key)) is not None:
+                count[0] -= 1
+                count[1] -= codec.size_of(old)
+        (items, size), *others = counts
+        return Applied(items=items, size=size, indexes=tuple(IndexCount(*count) for count in others))
