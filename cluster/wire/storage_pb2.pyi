@@ -339,18 +339,20 @@ class Batch(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Prepare(_message.Message):
-    __slots__ = ("actions", "transaction", "payload", "attempt", "started_ms")
+    __slots__ = ("actions", "transaction", "payload", "attempt", "started_ms", "single_round_id")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     STARTED_MS_FIELD_NUMBER: _ClassVar[int]
+    SINGLE_ROUND_ID_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[Action]
     transaction: bytes
     payload: bytes
     attempt: bytes
     started_ms: int
-    def __init__(self, actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., attempt: _Optional[bytes] = ..., started_ms: _Optional[int] = ...) -> None: ...
+    single_round_id: int
+    def __init__(self, actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., attempt: _Optional[bytes] = ..., started_ms: _Optional[int] = ..., single_round_id: _Optional[int] = ...) -> None: ...
 
 class Finish(_message.Message):
     __slots__ = ("attempt", "commit", "keys")

@@ -32,6 +32,7 @@ from trizone.router.transactions.requests import (
     TransactionAction,
     judge,
     parts_of,
+    single_round_outcome,
 )
 
 DECIDE_SECONDS_MAX = 30.0
@@ -157,7 +158,10 @@ class Coordinator:
         prepared = await self._executor.call_all(
             [self._prepare(part, attempt, number) for number, part in enumerate(parts)]
         )
-        judged = judge(parts, prepared)
+        first = single_round_outcome(self._members, prepared)
+        if isinstance(first, Done):
+            return first  # every part inherited the operation id, so none has set a mark
+        judged = first or judge(parts, prepared)
         if isinstance(judged, Done) and self._may_decide():
             row = await self._commit(table, attempt, judged.sizes)
             if row is None or row.attempt == attempt:
@@ -191,6 +195,7 @@ class Coordinator:
             payload=self._identity.payload,
             attempt=attempt,
             started_ms=self._now_ms(),
+            single_round_id=self._context.operation_id(),
         )
         return self._call(part, operation, _operation_id(attempt, number))
 

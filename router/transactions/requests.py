@@ -156,6 +156,19 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
     return Done(tuple([writes[index] for index in range(count)]), tuple([sizes[index] for index in range(count)]))
 
 
+def single_round_outcome(
+    members: Sequence[TransactionAction], prepared: Iterable[storage_pb2.Reply | ApiError]
+) -> Judged | None:
+    """The outcome of an earlier try of this request that ran in one partition, which has split since.
+
+    A child that remembers that try answers its prepare with the results of all actions, not only of its own.
+    """
+    for result in prepared:
+        if not isinstance(result, ApiError) and len(result.transact.results) == len(members):
+            return judge([Part(members[0].table, tuple(members))], [result])
+    return None
+
+
 def _earlier(results: Iterable[storage_pb2.Reply | ApiError]) -> Replayed | InProgress | ApiError | None:
     """A part's record of the same transaction. A completed one takes precedence over one in progress."""
     in_progress = None

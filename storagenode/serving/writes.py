@@ -58,7 +58,8 @@ class WriteHandler:
         if isinstance(decision, Separately):
             return decision
         if isinstance(decision, Repeat):
-            self._tasks.start(self._repeat(hosted, decision.position, request.operation_id, responder))
+            operation_id = decision.operation_id or request.operation_id
+            self._tasks.start(self._repeat(hosted, decision.position, operation_id, responder))
             return False
         if not decision.joined:
             hosted.usage.answered(decision.reply, batch=is_batch(request))

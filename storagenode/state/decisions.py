@@ -34,6 +34,8 @@ class Repeat(msgspec.Struct, frozen=True):
     """This operation was applied before, at this position of the log, whose entry holds the answer."""
 
     position: int
+    operation_id: int = 0
+    """The entry's id for the operation, if it differs from the request's."""
 
 
 class Separately(msgspec.Struct, frozen=True):

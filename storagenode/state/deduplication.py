@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.commands import Command, WriteCommand
-from trizone.storagenode.state.decisions import Answer, Result
+from trizone.storagenode.state.decisions import Answer, Repeat, Result
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.operation_ids import OperationIds
 from trizone.storagenode.state.transaction_commands import PrepareCommand
@@ -34,6 +34,11 @@ class Deduplication:
             or self.applied.knows_any(operation_ids)
             or self.unwritten.knows_any(operation_ids)
         )
+
+    def inherited_answer(self, operation_id: int, applied: int) -> Repeat | Answer | None:
+        """The first answer of an operation that an ancestor decided, so that it cannot be in flight."""
+        position = self.applied.find(operation_id)
+        return self.unwritten.find(operation_id, applied) if position is None else Repeat(position, operation_id)
 
     def proposed(self, operation_id: int, position: int, reply: Result) -> None:
         """Record an operation in flight, so that a retry shares its reply. Id 0 means no operation."""

@@ -428,3 +428,14 @@ def test_commands_come_back_as_they_were_written(leader: Leader) -> None:
     assert done.payload == identity("payload")
     assert [row for row, _, _ in done.rows] == [key("c", 1)]
     assert len(done.sizes) == 2
+
+
+def test_a_prepare_gets_the_first_answer_of_the_same_request_in_one_round() -> None:
+    leader = Leader()
+    leader.decide(transact(add("a", 1, 1), add("b", 1, 1), operation_id=7))
+    leader.apply()
+    cancelled = leader.decide(transact(add("a", 1, 1), check("c", 1, "attribute_exists(pk)"), operation_id=8))
+    retry = prepare(add("a", 1, 1), operation_id=9, attempt="after the split")
+    for operation_id, first in ((7, Repeat(leader.position, 7)), (8, cancelled)):
+        retry.prepare.single_round_id = operation_id
+        assert leader.decide(retry) == first
