@@ -7,6 +7,7 @@ from typing import Final
 
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.requests.call import reads_changes
+from trizone.cluster.requests.writes import action_key
 from trizone.cluster.wire import common_pb2, storage_pb2
 
 _Refusal = common_pb2.Refusal
@@ -14,7 +15,7 @@ _ONE_ITEM: Final = frozenset({"get", "put", "update", "delete"})
 
 
 def _action_keys(actions: Iterable[storage_pb2.Action]) -> list[bytes]:
-    return [getattr(action, action.WhichOneof("action")).key for action in actions]
+    return list(map(action_key, actions))
 
 
 _KEYS: Final[dict[str, Callable[[storage_pb2.Request], Sequence[bytes]]]] = {

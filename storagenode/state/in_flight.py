@@ -35,10 +35,6 @@ class InFlightMaps:
     def __init__(self) -> None:
         self._maps: list[InFlight[Any, Any]] = []
 
-    def __bool__(self) -> bool:
-        """Whether any change is in flight."""
-        return any(self._maps)
-
     def new_map(self) -> InFlight[Any, Any]:
         """An empty map that is pruned and cleared with the others."""
         self._maps.append(InFlight())

@@ -12,7 +12,7 @@ def test_a_key_stays_until_its_last_change_is_applied() -> None:
     maps.applied_to(2)
     assert (rows.get("a"), marks.get("b")) == ((3, "second"), None)
     maps.applied_to(3)
-    assert not maps
+    assert not rows
 
 
 def test_lost_leadership_clears_every_map() -> None:
@@ -20,6 +20,5 @@ def test_lost_leadership_clears_every_map() -> None:
     created = [maps.new_map() for _ in range(3)]
     for each in created:
         each.put("a", 1, "value")
-    assert maps
     maps.abandon()
     assert created == [{}, {}, {}]
