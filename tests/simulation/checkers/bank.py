@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from tests.simulation.checkers.replicas import replicas_of
+from tests.simulation.checkers.replicas import owners_of
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.workloads.bank import OPENING, Bank, balance_of
 from trizone.dynamo import codec
@@ -54,4 +54,4 @@ def all_items(cluster: SimulatedCluster) -> Iterator[Item]:
 
 
 def _first_replicas(cluster: SimulatedCluster) -> list[HostedReplica]:
-    return [members[0] for members in replicas_of(cluster).values()]
+    return [members[0] for members in owners_of(cluster).values()]

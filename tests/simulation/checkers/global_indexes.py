@@ -5,20 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from tests.simulation.checkers.replicas import replicas_of, topology_of
+from tests.simulation.checkers.replicas import agreed_entries, owners_of, topology_of
 from tests.simulation.cluster import SimulatedCluster
 from trizone.dynamo import codec
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.table import Table
+from trizone.replication.messages import NORMAL
 from trizone.storagenode.followers.index_feed import image_of
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state import commands
+from trizone.storagenode.state.index_commands import IndexWriteCommand
 
 
 def wrong_indexes(cluster: SimulatedCluster) -> Iterator[str]:
     """Differences between global indexes and their tables, by the replicas that are furthest. To be asked once nothing
     is written any more."""
     tables: dict[int, list[HostedReplica]] = {}
-    for members in replicas_of(cluster).values():
+    for members in owners_of(cluster).values():
         furthest = max(members, key=lambda hosted: hosted.partition.applied.position)
         tables.setdefault(furthest.table_id, []).append(furthest)
     for partitions in tables.values():
@@ -30,6 +33,21 @@ def wrong_indexes(cluster: SimulatedCluster) -> Iterator[str]:
                 if wanted.get(key) != found.get(key):
                     kind = "lacks" if key not in found else "has too much" if key not in wanted else "differs"
                     yield f"index {index.name} {kind} at {key.hex()}"
+
+
+def repeated_index_rows(cluster: SimulatedCluster) -> Iterator[str]:
+    """Rows that an index partition took although it or an ancestor already had their source's changes that far."""
+    for hosted, *_ in owners_of(cluster).values():
+        schema = hosted.partition.applied_schema
+        if schema is None or not schema.index_of:
+            continue
+        taken: dict[int, int] = {}
+        for entry in agreed_entries(cluster, hosted):
+            if entry.kind == NORMAL and isinstance(command := commands.decode(entry.payload), IndexWriteCommand):
+                positions = [codec.header_of(row.stored).position for row in command.rows if row.stored]
+                if min(positions, default=command.position) <= taken.get(command.source, 0):
+                    yield f"partition {hosted.partition_id} applied index rows twice at {entry.position}"
+                taken[command.source] = command.position
 
 
 def unfinished_indexes(cluster: SimulatedCluster) -> Iterator[str]:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 
-from tests.simulation.checkers.replicas import agreed_entries, is_gone, partitions_of_table, writes
+from tests.simulation.checkers.replicas import history, is_gone, partitions_of_table
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import value_of
@@ -38,7 +38,7 @@ def changes_of(cluster: SimulatedCluster, table: str) -> list[list[Seen]]:
     found = []
     for hosted in partitions_of_table(cluster, table):
         schema = _schema(hosted)
-        found.append([_seen(schema, key, stored) for key, stored, _ in writes(agreed_entries(cluster, hosted))])
+        found.append([_seen(schema, key, stored) for key, stored, _ in history(cluster, hosted)])
     return found
 
 

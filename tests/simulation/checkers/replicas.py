@@ -8,6 +8,7 @@ from contextlib import closing
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
@@ -28,6 +29,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
 
 _ALL = 1 << 40
+IN_USE = (PartitionState.ACTIVE, PartitionState.SEALED)
 _OF_TRANSACTIONS = {"marks": layout.PENDING, "tokens": layout.TOKEN, "ages of tokens": layout.TOKEN_AGE}
 
 
@@ -39,6 +41,20 @@ def replicas_of(cluster: SimulatedCluster) -> dict[int, list[HostedReplica]]:
             for hosted in member.node.replicas:
                 found.setdefault(hosted.partition_id, []).append(hosted)
     return found
+
+
+def owners_of(cluster: SimulatedCluster) -> dict[int, list[HostedReplica]]:
+    """The replicas of the partitions that have not split."""
+    return {id_: members for id_, members in replicas_of(cluster).items() if id_ not in cluster.agreed.seals}
+
+
+def keys_of(cluster: SimulatedCluster, hosted: HostedReplica) -> KeyRange:
+    """The range of a replica's partition, by the agreed log or the catalog and not by the replica's own word."""
+    for seal in cluster.agreed.seals.values():
+        if hosted.partition_id in (seal.split.left, seal.split.right):
+            return seal.keys.cut(seal.split.cut)[hosted.partition_id == seal.split.right]
+    record = topology_of(cluster).partition(hosted.partition_id)
+    return ALL_KEYS if record is None else record.keys
 
 
 def topology_of(cluster: SimulatedCluster) -> Topology:
@@ -53,7 +69,7 @@ def converged(cluster: SimulatedCluster) -> bool:
     return bool(replicas) and all(
         _is_settled(partition, replicas.get(partition.id, []))
         for partition in topology_of(cluster).partitions.values()
-        if partition.state is PartitionState.ACTIVE
+        if partition.state in IN_USE
     )
 
 
@@ -63,13 +79,15 @@ def all_served(cluster: SimulatedCluster) -> bool:
     return all(
         any(hosted.serving for hosted in replicas.get(partition.id, ()))
         for partition in topology_of(cluster).partitions.values()
-        if partition.state is PartitionState.ACTIVE
+        if partition.state in IN_USE
     )
 
 
 def _is_settled(partition: Partition, members: list[HostedReplica]) -> bool:
     return (
         not partition.leaving
+        and partition.split is None
+        and all((hosted.partition.split is None) == (partition.state is PartitionState.ACTIVE) for hosted in members)
         and sorted(hosted.replica.replica for hosted in members)
         == sorted(place.replica for place in partition.replicas)
         and sum(hosted.serving for hosted in members) == 1
@@ -85,7 +103,7 @@ def left_over(cluster: SimulatedCluster) -> list[str]:
         f"partition {partition} was dropped, and replica {hosted.replica.replica} is still there"
         for partition, members in replicas_of(cluster).items()
         for hosted in members
-        if partition not in partitions or partitions[partition].state is not PartitionState.ACTIVE
+        if partition not in partitions or partitions[partition].state not in IN_USE
     ]
 
 
@@ -116,7 +134,10 @@ def unequal_replicas(cluster: SimulatedCluster) -> Iterator[str]:
     yield from cluster.agreed.wrong
     partitions = topology_of(cluster).partitions
     for partition, members in replicas_of(cluster).items():
-        if partition in partitions and partitions[partition].state is not PartitionState.ACTIVE:
+        if partition in partitions and partitions[partition].state not in IN_USE:
+            continue
+        if partition in cluster.agreed.seals:
+            yield from (f"partition {partition}: {text}" for text in _unequal_parents(cluster, members))
             continue
         first, *others = members
         rows = _rows(first)
@@ -140,11 +161,23 @@ def unequal_replicas(cluster: SimulatedCluster) -> Iterator[str]:
             kept = _kept_entries(cluster, hosted)
             if kept and kept != entries[-len(kept) :]:
                 yield f"partition {partition}: the log of replica {hosted.replica.replica} differs from what was agreed"
-        folded = _folded(entries)
+        folded = _folded(history(cluster, first))
         yield from (f"partition {partition}: {text}" for text in differences("rows and log", folded, rows))
         applied = first.partition.applied
         if (applied.items, applied.size) != (len(rows), sum(map(codec.size_of, rows.values()))):
             yield f"partition {partition}: {len(rows)} rows, and {applied} says otherwise"
+
+
+def _unequal_parents(cluster: SimulatedCluster, members: list[HostedReplica]) -> Iterator[str]:
+    """Each node releases a sealed partition's items at its own time, so only the other rows are compared."""
+    first, *others = members
+    for other in others:
+        for name, prefix in (("named rows", layout.meta_key(b"")), ("change rows", layout.CHANGE)):
+            yield from differences(name, _rows_with(first, prefix), _rows_with(other, prefix))
+    sealed_at = cluster.agreed.seals[first.partition_id].position
+    for key, _, position in writes(agreed_entries(cluster, first)):
+        if position > sealed_at:
+            yield f"{key.hex()} was written at {position}, after the seal at {sealed_at}"
 
 
 def ids_of(hosted: HostedReplica) -> dict[int, int]:
@@ -160,7 +193,7 @@ def ids_of(hosted: HostedReplica) -> dict[int, int]:
 
 def partitions_of_table(cluster: SimulatedCluster, name: str) -> Iterator[HostedReplica]:
     """A replica of each partition of a table, the one that is furthest."""
-    for members in replicas_of(cluster).values():
+    for members in owners_of(cluster).values():
         furthest = max(members, key=lambda hosted: hosted.partition.applied.position)
         schema = furthest.partition.applied_schema
         if schema is not None and schema.name == name:
@@ -171,7 +204,7 @@ def committed_values(cluster: SimulatedCluster, table: str) -> dict[str, set[Val
     """Every value that each item of the item workload's table ever had, as the replicated log tells."""
     values: dict[str, set[Value]] = {}
     for hosted in partitions_of_table(cluster, table):
-        for _, stored, _ in writes(agreed_entries(cluster, hosted)):
+        for _, stored, _ in history(cluster, hosted):
             if not is_gone(stored):
                 item = load(codec.body_of(stored))
                 values.setdefault(name_of(item), set()).add(value_of(item))
@@ -181,6 +214,12 @@ def committed_values(cluster: SimulatedCluster, table: str) -> dict[str, set[Val
 def agreed_entries(cluster: SimulatedCluster, hosted: HostedReplica) -> tuple[Entry, ...]:
     """All that a replica has applied, from its partition's first entry on. Raises LookupError if some is unknown."""
     return cluster.agreed.of(hosted.partition_id, hosted.partition.applied.position)
+
+
+def history(cluster: SimulatedCluster, hosted: HostedReplica) -> Iterator[tuple[bytes, bytes, int]]:
+    """The `writes` to the keys that a replica owns, those in its ancestors included."""
+    keys = keys_of(cluster, hosted)
+    return (write for write in writes(agreed_entries(cluster, hosted)) if write[0] in keys)
 
 
 def _rows(hosted: HostedReplica) -> dict[bytes, bytes]:
@@ -236,9 +275,9 @@ def is_gone(stored: bytes) -> bool:
     return not stored or bool(codec.header_of(stored).flags & codec.TOMBSTONE)
 
 
-def _folded(entries: tuple[Entry, ...]) -> dict[bytes, bytes]:
+def _folded(written: Iterator[tuple[bytes, bytes, int]]) -> dict[bytes, bytes]:
     rows: dict[bytes, bytes] = {}
-    for key, stored, _ in writes(entries):
+    for key, stored, _ in written:
         if is_gone(stored):
             rows.pop(key, None)
         else:

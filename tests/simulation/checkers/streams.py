@@ -1,38 +1,40 @@
-"""A stream is its table's history: every change once, and those of one partition in their order."""
+"""A stream is its table's history: every change once, and those of one key range in their order, across splits too."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from tests.simulation.checkers.replicas import agreed_entries, is_gone, partitions_of_table, writes
+from tests.simulation.checkers.replicas import history, is_gone, keys_of, partitions_of_table
 from tests.simulation.cluster import SimulatedCluster
-from tests.simulation.workloads.items import name_of, value_of
+from tests.simulation.workloads.items import name_of, row_of, value_of
 from tests.simulation.workloads.streams import StreamedChange
+from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
 
 
-def expected_changes(cluster: SimulatedCluster, table: str) -> dict[int, list[StreamedChange]]:
-    """What the stream of each partition has to consist of, by what its replicas agreed on."""
+def expected_changes(cluster: SimulatedCluster, table: str) -> dict[KeyRange, list[StreamedChange]]:
+    """The changes to each partition's keys, by what its replicas and those of its ancestors agreed on."""
     return {
-        hosted.partition_id: list(_changes(writes(agreed_entries(cluster, hosted))))
+        keys_of(cluster, hosted): list(_changes(history(cluster, hosted)))
         for hosted in partitions_of_table(cluster, table)
     }
 
 
 def wrong_streams(
-    expected: Mapping[int, Sequence[StreamedChange]], read: Mapping[int, Sequence[StreamedChange]]
+    expected: Mapping[KeyRange, Sequence[StreamedChange]], read: Sequence[StreamedChange]
 ) -> Iterator[str]:
-    """How what was read differs from what it has to be, by partitions."""
-    for partition, changes in expected.items():
-        found = read.get(partition, ())
+    """How the records, in the order in which a reader got them from all shards, differ from the expected ones."""
+    rows = [row_of(change.name) for change in read]
+    for keys, changes in expected.items():
+        found = [change for change, row in zip(read, rows, strict=True) if row in keys]
         if list(found) == list(changes):
             continue
         at = next((at for at, both in enumerate(zip(changes, found, strict=False)) if both[0] != both[1]), None)
         if at is None:
             at = min(len(changes), len(found))
         wanted, got = list(changes[at : at + 3]), list(found[at : at + 3])
-        yield f"the stream of partition {partition} goes on with {got} after {at} records, and should with {wanted}"
+        yield f"the stream from key {keys.low.hex()} goes on with {got} after {at} records, and should with {wanted}"
 
 
 def _changes(written: Iterator[tuple[bytes, bytes, int]]) -> Iterator[StreamedChange]:

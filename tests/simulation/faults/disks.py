@@ -150,7 +150,7 @@ def unlucky_node(storm: Storm) -> NodeMember | None:
 def _is_at_risk(storm: Storm, partition: int, members: list[HostedReplica]) -> bool:
     """Whether the zone's voters, lost ones included, are half of those that have to agree, or more."""
     record = topology_of(storm.cluster).partition(partition)
-    if record is None or record.state is not PartitionState.ACTIVE:
+    if record is None or record.state is PartitionState.DROPPED:
         return False
     places = {place.replica: place.zone for place in record.replicas}
     newest = max((hosted.replica.membership for hosted in members), key=lambda membership: membership.version)

@@ -14,11 +14,11 @@ from pathlib import Path
 from random import Random
 
 from tests.simulation.checkers.counters import wrong_counters
-from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
+from tests.simulation.checkers.global_indexes import repeated_index_rows, unfinished_indexes, wrong_indexes
 from tests.simulation.checkers.linearizability import Undecided, check_item
 from tests.simulation.checkers.local_indexes import index_differences
 from tests.simulation.checkers.reads import invented_reads, uncommitted_reads
-from tests.simulation.checkers.replicas import committed_values, converged, replicas_of
+from tests.simulation.checkers.replicas import committed_values, converged, owners_of
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
 from tests.simulation.client import SimulatedClient
 from tests.simulation.faults.storm import JUMP_MAX
@@ -219,8 +219,9 @@ class _Storm(Scenario):
         yield from invented_reads(operations)
         yield from uncommitted_reads(operations, committed_values(cluster, TABLE))
         yield from self._wrong_streams
+        yield from repeated_index_rows(cluster)
         if self._features.collections:
-            for members in replicas_of(cluster).values():
+            for members in owners_of(cluster).values():
                 for hosted in members:
                     if (schema := hosted.partition.applied_schema) is not None and schema.name == TABLE:
                         yield from index_differences(hosted.store, schema)

@@ -125,6 +125,8 @@ class BankWorkload:
         if receipt is None:
             actions.append({"Put": {"TableName": RECEIPTS, "Item": {"id": {"S": transfer.number}}}})
         self._random.shuffle(actions)
+        if transfer.amount % 3 == 0:  # only the invocation id identifies a retry
+            return {"TransactItems": actions}
         return {"TransactItems": actions, "ClientRequestToken": transfer.number}
 
     async def _touch(self) -> None:

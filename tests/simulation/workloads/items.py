@@ -15,6 +15,7 @@ from typing import Any
 
 from tests.simulation.workloads.client import Client, Reply
 from tests.simulation.workloads.history import UNKNOWN, History, Operation, Unknown, Value
+from trizone.dynamo.keys import partition_hash
 
 TABLE = "items"
 REGISTERS = 4
@@ -112,22 +113,32 @@ class ItemWorkload:
         await self._read_pages("Query", body, names, consistent=consistent)
 
     async def _scan(self) -> None:
-        """Everything, which is a read of each item that all share."""
-        await self._read_pages("Scan", {}, self._shared(), consistent=True)
+        """Everything or one half, which is a read of each shared item and of this client's latest ones there."""
+        names, asked = [*self._shared(), *self._batched[-BATCH_MAX:]], {}
+        if self._random.random() < 0.4:
+            asked = {"Segment": self._random.randrange(2), "TotalSegments": 2}
+            names = [name for name in names if row_of(name)[0] >> 7 == asked["Segment"]]
+        if self._random.random() < 0.4:
+            asked["Limit"] = 5 + 2 * len(self._batched)  # a few pages
+        await self._read_pages("Scan", asked, names, consistent=True)
 
     async def _read_pages(self, operation: str, asked: dict[str, Any], names: list[str], *, consistent: bool) -> None:
         begin = self._history.begin
         operations = [begin(self._client.name, name, "get", consistent=consistent) for name in names]
         body = {"TableName": TABLE, "ConsistentRead": consistent, **asked}
-        found: dict[str, Value] = {}
+        items: list[dict[str, Any]] = []
         while True:
             reply = await self._call(operation, body)
             if reply is None:
                 return
-            found.update({name_of(item): value_of(item) for item in reply.body["Items"]})
+            items += reply.body["Items"]
             if "LastEvaluatedKey" not in reply.body:
                 break
             body = {**body, "ExclusiveStartKey": reply.body["LastEvaluatedKey"]}
+        found = {name_of(item): value_of(item) for item in items}
+        in_order = operation == "Scan" or list(found) == sorted(found, reverse=not asked["ScanIndexForward"])
+        if len(found) < len(items) or not in_order:
+            self._history.unexpected.append(f"{operation} {asked} returned {[name_of(item) for item in items]}")
         for each in operations:
             self._history.end(each, done=True, found=found.get(each.key))
 
@@ -310,6 +321,12 @@ def name_of(item: dict[str, Any]) -> str:
     """The name of an item, from its key."""
     partition, place = item["k"]["S"], item["s"]["S"]
     return partition if place == _ALONE else f"{partition}/{place}"
+
+
+def row_of(name: str) -> bytes:
+    """The row key of an item."""
+    key = _key(name)
+    return partition_hash("S", key["k"]["S"]) + key["s"]["S"].encode()
 
 
 def value_of(item: dict[str, Any] | None) -> Value:

@@ -1,5 +1,5 @@
 """A reader of a table's stream, as Lambda or a Kinesis adapter reads it: each shard from its beginning, each record
-once."""
+once, and a child shard only after the end of its parent."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 from tests.simulation.workloads.client import Client, Reply
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
-from trizone.router.streams import decode_iterator
 
 LIMIT_MAX = 40
 _EXPIRED = "ExpiredIteratorException"
@@ -26,48 +25,58 @@ class StreamedChange(NamedTuple):
 
 
 class StreamReader:
-    """`read`: what it got of each partition, in the order in which it came. `wrong`: answers that should not be."""
+    """`read`: the records, in the order in which it came. `wrong`: answers that should not be."""
 
     def __init__(self, client: Client, table: str, random: Random) -> None:
-        self.read: dict[int, list[StreamedChange]] = {}
+        self.read: list[StreamedChange] = []
         self.wrong: list[str] = []
         self._client = client
         self._table = table
         self._random = random
         self._arn = ""
-        self._shards: list[str] = []
+        self._parents: dict[str, str] = {}  # by shard; empty for a first shard
+        self._ended: set[str] = set()
         self._iterators: dict[str, str] = {}
         self._last: dict[str, str] = {}
 
     @property
     def records(self) -> int:
         """How many it got."""
-        return sum(map(len, self.read.values()))
+        return len(self.read)
 
     async def step(self) -> None:
-        """One more page of some shard; the first steps find out what shards there are."""
-        if not self._arn:
-            reply = await self._call("DescribeTable", {"TableName": self._table})
-            if reply is not None and not reply.error:
-                self._arn = reply.body["Table"]["LatestStreamArn"]
-        elif not self._shards:
-            reply = await self._call("DescribeStream", {"StreamArn": self._arn})
-            if reply is not None and not reply.error:
-                self._shards = [shard["ShardId"] for shard in reply.body["StreamDescription"]["Shards"]]
+        """One more page of some shard, or a look at what shards there are."""
+        childless = not self._ended <= set(self._parents.values())
+        if not self._readable() or self._random.random() < (0.5 if childless else 0.1):
+            await self._list_shards()
         else:
-            await self._read(self._random.choice(self._shards))
+            await self._read(self._random.choice(self._readable()))
 
     async def drain(self, tries: int) -> None:
         """Read every shard up to what it has now."""
         for _ in range(tries):
-            before = self.records
-            for shard in self._shards or [""]:
-                if not shard:
-                    await self.step()
-                else:
-                    await self._read(shard, limit=1000)
-            if self._shards and self.records == before:
+            before = self.records, len(self._ended)
+            await self._list_shards()
+            for shard in self._readable():
+                await self._read(shard, limit=1000)
+            if self._parents and (self.records, len(self._ended)) == before:
                 return
+
+    def _readable(self) -> list[str]:
+        """The Kinesis Client Library treats a parent that was never listed as expired."""
+        unfinished = [shard for shard in self._parents if shard not in self._ended]
+        return [shard for shard in unfinished if self._parents[shard] not in unfinished]
+
+    async def _list_shards(self) -> None:
+        if not self._arn:
+            reply = await self._call("DescribeTable", {"TableName": self._table})
+            if reply is None or reply.error:
+                return
+            self._arn = reply.body["Table"]["LatestStreamArn"]
+        reply = await self._call("DescribeStream", {"StreamArn": self._arn})
+        if reply is not None and not reply.error:
+            for shard in reply.body["StreamDescription"]["Shards"]:
+                self._parents[shard["ShardId"]] = shard.get("ParentShardId", "")
 
     async def _read(self, shard: str, limit: int = 0) -> None:
         if shard not in self._iterators and not await self._find_place(shard):
@@ -80,10 +89,10 @@ class StreamReader:
         if reply is None or reply.error:
             return
         for record in reply.body["Records"]:
-            self._take(shard, decode_iterator(iterator)[1].partition, record)
+            self._take(shard, record)
         following = reply.body.get("NextShardIterator")
         if following is None:
-            self.wrong.append(f"shard {shard} is closed")
+            self._ended.add(shard)
         elif shard in self._iterators:
             self._iterators[shard] = following
 
@@ -98,13 +107,13 @@ class StreamReader:
         self._iterators[shard] = reply.body["ShardIterator"]
         return True
 
-    def _take(self, shard: str, partition: int, record: dict[str, Any]) -> None:
+    def _take(self, shard: str, record: dict[str, Any]) -> None:
         change = record["dynamodb"]
         self._last[shard] = sequence = change["SequenceNumber"]
         position = int(sequence[1:21])
         old, new = value_of(change.get("OldImage")), value_of(change.get("NewImage"))
         found = StreamedChange(position, record["eventName"], name_of(change["Keys"]), old, new)
-        self.read.setdefault(partition, []).append(found)
+        self.read.append(found)
 
     async def _call(self, operation: str, body: dict[str, Any], *allowed: str) -> Reply | None:
         reply = await self._client.call(operation, body)
