@@ -134,6 +134,7 @@ class WriteBatchBuilder:
                 return 0
             case SealCommand():
                 self.lineage = apply_seal(self.lineage, command, self._store, self.batch)
+                self.readers = self.readers.sealed(self.lineage, self.batch)
                 return 0
             case ExpiryCommand():
                 if self.expiry is not None:

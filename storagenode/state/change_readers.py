@@ -2,6 +2,9 @@
 
 A table without readers has no change rows. A reader starts after the entry that added it. Streams are readers too;
 their cursors advance as records expire.
+
+The child of a split inherits each cursor and backfill, but no change row. The cursor lies before the child's first
+entry, and stays there until the reader has finished the parent.
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ from trizone.dynamo.regions import readers_of
 from trizone.dynamo.table import Table
 from trizone.storagenode.state import stream_ranges
 from trizone.storagenode.state.index_commands import ReadCommand, TouchCommand
+from trizone.storagenode.state.lineage import Lineage, load_lineage
 from trizone.storagenode.state.stream_ranges import StreamRanges, load_ranges
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -25,8 +29,6 @@ STREAM: Final = "stream"
 
 _POSITION = struct.Struct("<Q")
 _FILL = struct.Struct("<BQ")
-_SPAN = struct.Struct("<QQQQ")
-_SPAN_NAME: Final = b"change span"
 _READER: Final = b"reader "
 _CUT: Final = b"cut off "
 _REGION_FILL: Final = 1 << 63
@@ -84,9 +86,12 @@ class ChangeSpan(NamedTuple):
     end: int = 0
     end_ms: int = 0
 
-    def save(self, batch: WriteBatch) -> None:
-        """Store the span."""
-        batch.meta[_SPAN_NAME] = _SPAN.pack(*self)
+    @classmethod
+    def of(cls, lineage: Lineage) -> ChangeSpan:
+        """The span of a partition with this lineage."""
+        birth, seal = lineage.birth, lineage.seal
+        span = cls() if birth is None else cls(birth.parent, birth.position)
+        return span if seal is None else span._replace(end=seal.position, end_ms=seal.wall_ms)
 
 
 class Reader(NamedTuple):
@@ -125,7 +130,7 @@ class ChangeReaders:
 
     def __post_init__(self) -> None:
         streamed = any(not stream.end for stream in self.streams.values())
-        object.__setattr__(self, "follows", not self.span.end and (bool(self.positions) or streamed))
+        object.__setattr__(self, "follows", bool(self.positions) or streamed)
 
     def __bool__(self) -> bool:
         return bool(self.positions or self.streams)
@@ -186,6 +191,11 @@ class ChangeReaders:
         streams = stream_ranges.with_current(self.streams, current, position, batch)
         return ChangeReaders(positions, fills, streams, cut_off, self.span)
 
+    def sealed(self, lineage: Lineage, batch: WriteBatch) -> ChangeReaders:
+        """After the partition was sealed: its streams end there."""
+        span = ChangeSpan.of(lineage)
+        return replace(self, span=span, streams=stream_ranges.with_current(self.streams, "", span.end, batch))
+
     def without_region(self, number: int, batch: WriteBatch) -> ChangeReaders:
         """After a region was cut off."""
         name, fill = region_reader(number), region_fill(number)
@@ -214,7 +224,7 @@ class ChangeReaders:
 
     def touched(self, command: TouchCommand, position: int, batch: WriteBatch) -> ChangeReaders:
         """The state after the backfill entry at `position`."""
-        if command.index not in self.fills or self.span.end:
+        if command.index not in self.fills:
             return self
         fill = Fill(command.done, position, command.through)
         batch.meta[_fill_name(command.index)] = _encode_fill(fill)
@@ -223,8 +233,8 @@ class ChangeReaders:
 
 def load_readers(store: Store, table: Table | None) -> ChangeReaders:
     """The applied state's readers; `table` is the schema."""
-    streams, row = load_ranges(store), store.meta(_SPAN_NAME)
-    if table is None or not (reader_names(table) or streams or row):
+    streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
+    if table is None or not (reader_names(table) or streams or any(span)):
         return NO_READERS
     numbers = [replica.number for replica in readers_of(table)]
     cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
@@ -238,7 +248,7 @@ def load_readers(store: Store, table: Table | None) -> ChangeReaders:
     fills = {
         fill: _decode_fill(_present(store.meta(_fill_name(fill)))) for fill in fill_ids(table) if fill not in gone_fills
     }
-    return ChangeReaders(positions, fills, streams, cut_off, ChangeSpan(*_SPAN.unpack(row)) if row else ChangeSpan())
+    return ChangeReaders(positions, fills, streams, cut_off, span)
 
 
 NO_READERS: Final = ChangeReaders(MappingProxyType({}), MappingProxyType({}), MappingProxyType({}))

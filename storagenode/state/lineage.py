@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.key_range import KeyRange, Split
+from trizone.storagenode.state.stream_inheritance import inherit_stream
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 
@@ -103,6 +104,7 @@ def birth_batch(child: Store, birth: Birth, epoch: int, stamp: int) -> WriteBatc
     batch = WriteBatch(msgspec.structs.replace(child.applied(), position=birth.position, epoch=epoch, stamp=stamp))
     batch.meta = dict.fromkeys(named)
     batch.meta.update({name[len(_AT_SEAL) :]: value for name, value in named.items() if name.startswith(_AT_SEAL)})
+    inherit_stream(batch, birth.position, birth.wall_ms)
     batch.meta[_BIRTH] = layout.checked(msgspec.msgpack.encode(birth))
     return batch
 

@@ -24,6 +24,8 @@ from trizone.storagenode.storage.store import Store, WriteBatch
 
 SHARDS: Final = 50
 FIRST: Final = 0
+SHARD_ROW: Final = b"shard "
+NEWEST_ROW: Final = b"open shard "
 
 _FORMAT_VERSION = 1
 _HEAD = struct.Struct("<BBQQB")
@@ -72,8 +74,7 @@ def apply(command: ShardsCommand, position: int, ranges: StreamRanges, store: St
     known = ranges.get(label)
     if known is None:
         return
-    pending = batch.meta.get(_newest_name(label))
-    newest = _SHARD.unpack(pending)[0] if pending else newest_shard(store, label)
+    newest = opened_in(batch, label) or newest_shard(store, label)
     if command.opened > newest == command.parent and not known.end:
         if newest == FIRST:
             batch.meta[_name(label, FIRST)] = _ROW.pack(FIRST, known.first)
@@ -88,9 +89,15 @@ def open_shard(label: str, shard: int, parent: int, position: int, batch: WriteB
     batch.meta[_newest_name(label)] = _SHARD.pack(shard)
 
 
+def opened_in(batch: WriteBatch, label: str) -> int:
+    """The newest shard that the batch writes; `FIRST` if there is none."""
+    value = batch.meta.get(_newest_name(label))
+    return FIRST if value is None else int(_SHARD.unpack(value)[0])
+
+
 def remove_all(label: str, store: Store, batch: WriteBatch) -> None:
     """Remove the rows of a stream that is gone."""
-    if batch.meta.get(_newest_name(label)) or newest_shard(store, label):
+    if opened_in(batch, label) or newest_shard(store, label):
         stored = [_name(label, shard) for shard, _, _ in _rows(store, label, FIRST, None)]
         pending = [name for name in batch.meta if _name(label, FIRST) <= name < _name(label, _LAST)]
         batch.meta.update(dict.fromkeys((*stored, *pending, _newest_name(label))))
@@ -124,8 +131,8 @@ def _rows(store: Store, label: str, start: int, limit: int | None) -> list[tuple
 
 
 def _name(label: str, shard: int) -> bytes:
-    return b"shard %b %b" % (label.encode(), shard.to_bytes(8, "big"))
+    return SHARD_ROW + b"%b %b" % (label.encode(), shard.to_bytes(8, "big"))
 
 
 def _newest_name(label: str) -> bytes:
-    return b"open shard " + label.encode()
+    return NEWEST_ROW + label.encode()

@@ -2,12 +2,15 @@
 
 Every partition has a log; whoever leads it applies a beginning of that log to a store of its own, so a leader that was
 deposed goes on with what it knew. Real parts: partitions, stores, feeds and propagation. Replication is a list.
+Partitions of both may split, and nodes learn of that late.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import copy
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from types import SimpleNamespace
 from typing import Any, cast
@@ -15,7 +18,9 @@ from typing import Any, cast
 import msgspec
 
 from tests.unit.router_fakes import ManualClock
-from trizone.cluster.requests.call import Call
+from tests.unit.split_samples import child_store, seal_entry
+from trizone.cluster.key_range import Split
+from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -33,6 +38,7 @@ from trizone.storagenode.state.decisions import Propose
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.store import WriteBatch
 
 BASE, ROWS = 1, 2
 PLAIN = Table(
@@ -79,6 +85,7 @@ class Log:
 
     def __init__(self, table: Table) -> None:
         self.entries: list[Entry] = []
+        self.first_state: Callable[[], MemoryStore] = MemoryStore
         self.append(commands.encode_schema(encode_table(table)))
 
     def append(self, payload: bytes) -> int:
@@ -92,7 +99,8 @@ class Leader:
     def __init__(self, id_: int, log: Log, epoch: int) -> None:
         self.partition_id = id_
         self.log = log
-        self.store = MemoryStore()
+        self.table_id = BASE
+        self.store = log.first_state()
         self.partition = PartitionMachine(self.store)
         self.replica = SimpleNamespace(epoch=epoch)
         self.deposed = False
@@ -148,7 +156,7 @@ class Node:
 
     def __init__(self, world: World, leader: Leader) -> None:
         self.clock = ManualClock()
-        self.topology = TOPOLOGY
+        self.topology = world.topology
         self.leader = leader
         self._world = world
         self.loop = ReaderLoop(self.clock, list, cast(Any, self), lambda: None)
@@ -164,13 +172,17 @@ class Node:
 
     @property
     def filled(self) -> bool:
+        if self.leader.partition.split:
+            return self.leader.partition.readers.drained
         return ROWS in self.propagation.filled(cast(Any, self.leader))
 
 
 class World:
     """All of it. `indexed`: the table has its index from the start."""
 
-    def __init__(self, dice: Random, *, indexed: bool) -> None:
+    def __init__(self, dice: Random, *, indexed: bool, splits: int = 0) -> None:
+        self.topology = TOPOLOGY
+        self.splits = splits
         self.dice = dice
         self.network: list[Message] = []  # what may still arrive
         self.messages: list[Message] = []  # all that was ever sent
@@ -184,9 +196,9 @@ class World:
 
     # --- what happens ---
 
-    def write(self) -> None:
+    def write(self, keys: int = 4) -> None:
         """A put, with keys and values from few, or a delete."""
-        key: Item = {"pk": {"S": f"p{self.dice.randrange(4)}"}, "sk": {"S": f"s{self.dice.randrange(2)}"}}
+        key: Item = {"pk": {"S": f"p{self.dice.randrange(keys)}"}, "sk": {"S": f"s{self.dice.randrange(2)}"}}
         row = row_key(PLAIN.keys, PLAIN.attribute_types, key)
         self.operation_id += 1
         request = storage_pb2.Request(operation_id=self.operation_id)
@@ -200,7 +212,7 @@ class World:
                 item["r"] = {"N": str(self.dice.randrange(2))}
             item["x"] = {"S": str(self.operation_id)}
             request.put.MergeFrom(storage_pb2.Put(key=row, item=dump(item), size=item_size(item)))
-        leader = self.sources[TOPOLOGY.partition_for(BASE, row[:16]).id]
+        leader = self.sources[self.topology.partition_for(BASE, row).id]
         leader.decide(request, lambda: None)
 
     def add_index(self) -> None:
@@ -242,8 +254,15 @@ class World:
 
     def _arrive(self, message: Message) -> None:
         operation = message.call.operation
-        assert isinstance(operation, storage_pb2.IndexWrite)
-        leader = self.indexes[TOPOLOGY.partition_for(ROWS, message.call.key).id]
+        if isinstance(operation, storage_pb2.Statistics):
+            position = self.sources[message.call.partition].partition.readers.positions.get(operation.reader, 0)
+            message.answer(storage_pb2.Reply(statistics=storage_pb2.StatisticsReply(reader_position=position)))
+            return
+        leader = self.indexes[message.call.partition]
+        if leader.partition.split:
+            message.answer(PartitionSplitError())
+            return
+        assert all(row.key in self.topology.partitions[leader.partition_id].keys for row in operation.rows)
         request = storage_pb2.Request(index_write=operation)
         done = storage_pb2.Reply(write=storage_pb2.WriteReply())
         leader.decide(request, lambda: message.answer(done))
@@ -255,7 +274,7 @@ class World:
         self.epoch += 1
         self.sources[id_] = Leader(id_, old.log, self.epoch)
         self.nodes.append(Node(self, self.sources[id_]))
-        if len(self.nodes) > 5:
+        if len(self.nodes) > len(self.sources) + 3:
             self.nodes.remove(next(node for node in self.nodes if node.leader.deposed))
 
     def depose_index(self) -> None:
@@ -264,6 +283,38 @@ class World:
         kept = self.dice.randint(old.partition.applied.position, len(old.log.entries))
         del old.log.entries[kept:]
         self.indexes[id_] = Leader(id_, old.log, 1)
+
+    def split(self) -> None:
+        """A partition of the table or the index splits at one of its rows, often inside an item collection."""
+        table, leaders = self.dice.choice(((BASE, self.sources), (ROWS, self.indexes)))
+        partition = self.dice.choice(self.topology.partitions_of(table))
+        parent = leaders[partition.id]
+        cuts = [key for key, _ in parent.store.scan(b"", b"") if partition.keys.can_cut(key)]
+        if not cuts:
+            return
+        self.splits -= 1
+        last = max(self.topology.partitions)
+        split = Split(self.dice.choice(cuts), last + 1, last + 2)
+        parent.apply(parent.propose(seal_entry(split, partition.keys, len(parent.log.entries) + 1)))
+        self.topology = self.topology.with_split(partition.id, split)
+        sealed = Leader(partition.id, parent.log, 1).store
+        for id_, keys in zip((split.left, split.right), partition.keys.cut(split.cut), strict=True):
+            log = copy(parent.log)
+            log.entries, log.first_state = list(log.entries), partial(child_store, sealed, partition.id, keys)
+            leaders[id_] = Leader(id_, log, 1)
+            if table == BASE:
+                self.nodes.append(Node(self, leaders[id_]))
+
+    def learn(self) -> None:
+        """Some node learns of the splits."""
+        self.dice.choice(self.nodes).topology = self.topology
+
+    def release(self) -> None:
+        """Sealed partitions delete their items as soon as they may."""
+        for leader in self.sources.values():
+            if leader.partition.split and not leader.partition.readers.needs_items:
+                items = dict.fromkeys(key for key, _ in leader.store.scan(b"", b""))
+                leader.store.write(WriteBatch(leader.store.applied(), items=items))
 
     def step(self) -> None:
         """One of the above."""
@@ -276,6 +327,10 @@ class World:
             (self.depose_source, 1),
             (self.depose_index, 1),
         ]
+        if self.splits:
+            actions.append((self.split, 2))
+        if self.topology is not TOPOLOGY:
+            actions += [(self.learn, 3), (self.release, 2), (self.propagate, 8), (self.deliver, 8)]
         if not self.indexed:
             actions.append((self.add_index, 1))
         ((action, _),) = self.dice.choices(actions, [weight for _, weight in actions])
@@ -288,6 +343,8 @@ class World:
         if not self.indexed:
             self.add_index()
         self.nodes = [node for node in self.nodes if not node.leader.deposed]
+        for node in self.nodes:
+            node.topology = self.topology
         for message in self.messages:
             message.answer(unavailable("no answer in time"))
         for _ in range(1_000):
@@ -301,7 +358,10 @@ class World:
                 if message.answered:
                     continue
                 self.network.append(message)
-            if not any(more) and not waiting and all(node.filled for node in self.nodes):
+            started = all(
+                each.partition.readers.passed >= each.partition.readers.span.start for each in self.sources.values()
+            )
+            if not any(more) and not waiting and started and all(node.filled for node in self.nodes):
                 break
         else:
             raise AssertionError("the index is never filled")
@@ -314,7 +374,7 @@ class World:
     def shown(self) -> dict[bytes, Item]:
         """What the index holds."""
         rows: dict[bytes, Item] = {}
-        for leader in self.indexes.values():
+        for leader in _active(self.indexes):
             for key, stored in leader.store.scan(b"", b""):
                 codec.verify(key, stored)
                 rows[key] = load(codec.body_of(stored))
@@ -323,7 +383,7 @@ class World:
     def wanted(self) -> dict[bytes, Item]:
         """What the table says that it should hold."""
         projection, rows = IndexProjection(INDEXED, BY_G), {}
-        for leader in self.sources.values():
+        for leader in _active(self.sources):
             for key, stored in leader.store.scan(b"", b""):
                 body = codec.body_of(stored)
                 entry = projection.entry(key, load(body), body, codec.size_of(stored))
@@ -333,7 +393,7 @@ class World:
 
     def counted(self) -> tuple[int, int]:
         """Rows and bytes of the index, as its partitions count them."""
-        applied = [leader.partition.applied for leader in self.indexes.values()]
+        applied = [leader.partition.applied for leader in _active(self.indexes)]
         return sum(each.items for each in applied), sum(each.size for each in applied)
 
     def is_right(self) -> bool:
@@ -345,3 +405,7 @@ class World:
         """Change rows that are left."""
         bounds = layout.CHANGE, layout.prefix_end(layout.CHANGE)
         return sum(1 for leader in self.sources.values() for _ in leader.store.rows(*bounds))
+
+
+def _active(leaders: dict[int, Leader]) -> list[Leader]:
+    return [leader for leader in leaders.values() if not leader.partition.split]

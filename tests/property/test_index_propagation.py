@@ -41,6 +41,28 @@ def test_an_index_equals_its_table(seed: int) -> None:
         assert world.is_right()
 
 
+def split_world(seed: int, patch: pytest.MonkeyPatch) -> World:
+    dice = Random(seed)
+    shrink_limits(patch, dice)
+    world = World(dice, indexed=dice.random() < 0.4, splits=6)
+    for _ in range(12):
+        world.write(keys=100)  # most are never written again, so only a backfill brings them
+    for _ in range(2 * STEPS):
+        world.step()
+    world.settle()
+    return world
+
+
+@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1_000), marks=pytest.mark.slow)])
+def test_an_index_equals_its_table_while_both_split(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
+    splits = 0
+    for seed in seeds:
+        world = split_world(seed, monkeypatch)
+        assert world.is_right(), f"seed {seed}"
+        splits += sum(bool(partition.children) for partition in world.topology.partitions.values())
+    assert splits >= 3 * len(seeds)
+
+
 def test_change_rows_go_when_the_index_has_them() -> None:
     world = World(Random(1), indexed=True)
     for _ in range(50):

@@ -9,11 +9,13 @@ from typing import Any
 import pytest
 
 from tests.property.index_world import World
-from tests.property.test_index_propagation import shrink_limits
+from tests.property.test_index_propagation import shrink_limits, split_world
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.followers import index_feed, propagation
 from trizone.storagenode.followers.index_feed import FedBatch, FedRow, IndexFeed
+from trizone.storagenode.followers.parent_wait import ParentWait
 from trizone.storagenode.state import index_rows
+from trizone.storagenode.state.change_readers import ChangeReaders
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.index_rows import IndexRows
@@ -145,3 +147,24 @@ def _holds(seed: int, patch: pytest.MonkeyPatch) -> bool:
     except AssertionError:
         return False
     return world.is_right()
+
+
+def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _route: Any) -> None:
+    for id_ in self._destinations.keys() - partitions:
+        if sent := self._destinations[id_].sent:
+            self.failed(sent)
+        for row in self._destinations.pop(id_).waiting.values():
+            self._count(row, -1)
+
+
+@pytest.mark.parametrize(
+    "broken",
+    [
+        pytest.param((ParentWait, "is_over", lambda _: True), id="a child does not wait"),
+        pytest.param((ChangeReaders, "needs_items", False), id="a parent deletes its items during a backfill"),
+        pytest.param((IndexFeed, "reroute", drop_queues_of_a_split_partition), id="queued rows are lost"),
+    ],
+)
+def test_a_broken_rule_of_splits_is_noticed(broken: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(*broken)
+    assert any(not split_world(seed, monkeypatch).is_right() for seed in range(300))
