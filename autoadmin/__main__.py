@@ -6,6 +6,8 @@ import asyncio
 import logging
 import sys
 
+from trizone.autoadmin.fault_controller import FaultController
+from trizone.autoadmin.launcher_client import LauncherClient
 from trizone.autoadmin.metrics import AutoAdminMetrics
 from trizone.autoadmin.service import AutoAdmin
 from trizone.autoadmin.state import LmdbState, StateError
@@ -34,10 +36,12 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
         raise StartError(str(error)) from error
     executor, transport = ThreadExecutor("state"), GrpcTransport(security)
     service = AutoAdmin(settings, store, transport, executor, clock)
+    launcher = LauncherClient(settings.cluster_id)
+    faults = FaultController(settings.cluster_id, clock, launcher.supervise)
     registry = process_registry()
     status = StatusServer(registry, lambda: service.leader_known, service.waiting_for)
     try:
-        await service.start()
+        await service.start(faults.handlers if settings.faults == "on" else None)
         registry.register(AutoAdminMetrics(service))
         await status.start(settings.metrics_listen)
         _log.info("auto-admin serves at %s", service.address, extra={"metrics": status.address})
@@ -47,6 +51,8 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     finally:
         await status.stop()
         await service.stop()
+        await faults.close()
+        launcher.close()
         await transport.close()
         executor.close()
         store.close()

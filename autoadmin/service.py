@@ -135,13 +135,13 @@ class AutoAdmin:
         in_sync = core is not None and core.in_sync(self._member.clock.boottime())
         return "" if in_sync else "this member is not in sync with a leader"
 
-    async def start(self) -> None:
+    async def start(self, faults: Handlers | None = None) -> None:
         """Load the state and serve; where this is the only member, return once it leads.
 
-        Raises StateError, and OSError when the port is taken.
+        `faults` are the fault controller's handlers. Raises StateError, and OSError when the port is taken.
         """
         await self._gathering.load()
-        self._server = await self._transport.serve(self._settings.listen, self._handlers())
+        self._server = await self._transport.serve(self._settings.listen, self._handlers(faults or Handlers()))
         self._planning = asyncio.create_task(self._control.run())
         self._member.start()
         self._gathering.start()
@@ -191,9 +191,10 @@ class AutoAdmin:
             cluster_id=self._settings.cluster_id, not_leader=True, leader=self._member.leader_address
         )
 
-    def _handlers(self) -> Handlers:
+    def _handlers(self, faults: Handlers) -> Handlers:
         return Handlers(
             unary={
+                **faults.unary,
                 "Admin/CreateTable": partial(self._changed, self._tables.create),
                 "Admin/UpdateTable": partial(self._changed, self._tables.update),
                 "Admin/DeleteTable": partial(self._changed, self._tables.delete),
@@ -209,6 +210,7 @@ class AutoAdmin:
                 MEMBER_METHOD: self._gathering.answer,
             },
             streams={
+                **faults.streams,
                 "Node/Session": partial(self._served, self._session),
                 "Admin/Watch": partial(self._served, self._watch),
             },

@@ -21,7 +21,7 @@ from grpc import aio
 
 from trizone.cluster.listener import bind_failure
 from trizone.cluster.local_streams import LocalServer, LocalStream, connect
-from trizone.cluster.transport import Handlers, Server, Stream, StreamHandler, TransportError, UnaryHandler
+from trizone.cluster.transport import CutOffError, Handlers, Server, Stream, StreamHandler, TransportError, UnaryHandler
 
 MESSAGE_BYTES_MAX = 32 << 20
 CONNECT_SECONDS = 2.0  # how long opening a stream may take
@@ -254,6 +254,8 @@ async def _guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argume
     """The handler's answer, or None after logging why it failed."""
     try:
         return await handler(argument)
+    except CutOffError:
+        return None
     except Exception:
         _log.exception("the handler of %s failed", method)
         return None

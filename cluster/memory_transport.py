@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from itertools import count
 from typing import Any
 
-from trizone.cluster.transport import Handlers, Server, Stream, TransportError
+from trizone.cluster.transport import CutOffError, Handlers, Server, Stream, TransportError
 
 MESSAGES_WAITING_MAX = 16  # messages that a stream holds in one direction before `send` waits
 STOP_SECONDS = 1.0  # how long handlers may go on when their server stops
@@ -189,6 +189,8 @@ async def _guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argume
     """The handler's answer, or None after logging why it failed."""
     try:
         return await handler(argument)
+    except CutOffError:
+        return None
     except Exception:
         _log.exception("the handler of %s failed", method)
         return None

@@ -60,6 +60,9 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """Plain text, or one JSON object per line."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     """The lowest severity that is logged."""
+    faults: Literal["off", "on"] = "off"
+    """Whether `trizone fault` may inject faults. Give all processes the same value. `trizone up` sets "on" if its
+    endpoint is on loopback."""
 
 
 class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -15,6 +15,10 @@ class TransportError(Exception):
     """The peer was unreachable, the connection broke, or the call timed out. The peer may have executed the call."""
 
 
+class CutOffError(TransportError):
+    """An injected fault stopped the call. A handler may raise it to fail the call without a log entry."""
+
+
 class Stream(Protocol):
     """One end of a two-way stream of messages, in order, until either side closes it.
 

@@ -8,6 +8,7 @@ import sys
 
 from trizone.cluster.access import REPLICATOR
 from trizone.cluster.clock import SystemClock
+from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.grpc_security import security_of
 from trizone.cluster.grpc_transport import GrpcTransport
 from trizone.cluster.process import run_service, until_stopped
@@ -25,10 +26,12 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     """Serve until `stop` is set. Raises OSError when a port is taken."""
     clock = SystemClock()
     transport = GrpcTransport(security_of(settings, REPLICATOR, clock.wall))
-    replicator = Replicator(settings, transport, clock, SystemRandom())
+    faults = FaultAgent(settings, transport)
+    replicator = Replicator(settings, faults.transport, clock, SystemRandom())
     registry = process_registry()
     status = StatusServer(registry, lambda: replicator.ready)
     try:
+        await faults.start()
         await replicator.start()
         registry.register(ReplicatorMetrics(replicator))
         await status.start(settings.metrics_listen)
@@ -36,6 +39,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         await until_stopped(stop, replicator.catalog.refused())
     finally:
         await replicator.stop()
+        await faults.stop()
         await status.stop()
         await transport.close()
 

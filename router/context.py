@@ -49,6 +49,10 @@ class RequestContext(msgspec.Struct, kw_only=True):
         digest = blake2b(self._once + index.to_bytes(4, "big"), digest_size=8).digest()
         return int.from_bytes(digest, "big") or 1
 
+    def without_invocation_id(self) -> RequestContext:
+        """A copy whose writes share no operation id with the SDK's other attempts."""
+        return msgspec.structs.replace(self, invocation_id="", _once=b"")
+
     def _source(self) -> bytes:
         if not self.invocation_id:
             return self.request_id.encode()

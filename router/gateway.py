@@ -18,6 +18,7 @@ import orjson
 
 from trizone.cluster import request_feed
 from trizone.cluster.clock import Clock
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
@@ -75,6 +76,9 @@ class HttpResponse(msgspec.Struct):
     content_type: bytes = JSON
 
 
+NO_REPLY = HttpResponse(0, b"", "")
+"""Closes the connection in place of a response."""
+
 Operation: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
 """The entry point of a file in `operations/`: validates the request and returns a plan. Raises ApiError."""
 
@@ -94,6 +98,20 @@ class Unobserved:
 
     def answered(self, operation: str, table: str, status: int, error: str, seconds: float) -> None:
         """Nothing."""
+
+
+class FaultInjector(Protocol):
+    """The gateway's hook for injected faults. `active`: one may affect requests."""
+
+    active: bool
+
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Operation:
+        """The operation under the active faults, for one request."""
+        ...
+
+    async def serve(self, request: HttpRequest) -> bytes:
+        """Answer an admin's request to the route of the faults. Raises ApiError."""
+        ...
 
 
 class Gateway:
@@ -119,7 +137,9 @@ class Gateway:
         observer: Observer | None = None,
         slow_seconds: float = 1.0,
         admin_pages: Mapping[bytes, Callable[[], Awaitable[bytes]]] | None = None,
+        faults: FaultInjector | None = None,
     ) -> None:
+        self._faults = faults
         self._targets = targets
         self._registry = registry
         self._catalog = catalog
@@ -142,7 +162,7 @@ class Gateway:
         """Answer a request, at once or later. `respond` is called exactly once."""
         request_id = self._request_id()
         if received.method != b"POST":
-            if received.method == b"GET" and (page := self._admin_page(received.target)):
+            if page := self._admin_page(received):
                 task = asyncio.create_task(self._serve_admin_page(page, received, request_id, respond))
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
@@ -157,6 +177,8 @@ class Gateway:
             journey.body = body = _decoded(received.body)
             shape.validate(body)
             journey.context = self._context(received, journey, account)
+            if (faults := self._faults) is not None and faults.active:
+                journey.plan = faults.wrap(journey.plan, journey.drop_reply)
             self._run(journey.make_plan(), journey)
         except ApiError as error:
             journey.fail(error)
@@ -170,7 +192,13 @@ class Gateway:
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    def _admin_page(self, target: bytes) -> Callable[[], Awaitable[bytes]] | None:
+    def _admin_page(self, received: HttpRequest) -> Callable[[], Awaitable[bytes]] | None:
+        target = received.target
+        if self._faults is not None and target.startswith(FAULTS_PATH.encode()) and received.method != b"HEAD":
+            return partial(self._faults.serve, received)
+        if received.method != b"GET":
+            return None
+
         async def requests() -> bytes:
             return msgspec.json.encode(self._feed.poll(target))
 
@@ -343,6 +371,11 @@ class _RequestHandler:
             self.fail_unexpectedly()
         else:
             self.succeed(body)
+
+    def drop_reply(self) -> None:
+        """Count and log the response as usual, but close the connection instead of sending it."""
+        respond = self._respond
+        self._respond = lambda _: respond(NO_REPLY)
 
     def succeed(self, body: bytes) -> None:
         self._answer(HttpResponse(200, body, self.request_id), "")

@@ -20,7 +20,7 @@ from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import internal
 from trizone.router.content_coding import COMPRESSED_SIZE_MIN, accepted_coding, compress, decompress
 from trizone.router.cross_origin import CrossOrigin
-from trizone.router.gateway import HttpRequest, HttpResponse, Respond
+from trizone.router.gateway import NO_REPLY, HttpRequest, HttpResponse, Respond
 from trizone.router.limits import Limits, client_of
 
 _log = logging.getLogger(__name__)
@@ -171,7 +171,10 @@ class _Exchange:
 
     def respond(self, answer: HttpResponse) -> None:
         self.answer = answer
-        self._connection.answered()
+        if answer is NO_REPLY:
+            self._connection.abort()
+        else:
+            self._connection.answered()
 
 
 class HttpConnection(asyncio.Protocol):
@@ -437,6 +440,8 @@ class HttpConnection(asyncio.Protocol):
         """Close at once."""
         if self._transport is not None:
             self._transport.abort()
+            self._pending.clear()
+            self._refused = True
 
     def look(self, now: int, request_seconds: int, idle_seconds: int) -> None:
         """Close if the client has kept us waiting too long. `now` is in seconds."""

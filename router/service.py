@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterable
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.https import HttpsContext
 from trizone.cluster.listener import Listener, bind
 from trizone.cluster.random_source import RandomSource
@@ -21,6 +22,7 @@ from trizone.router.access.guard import Guard
 from trizone.router.access.policy_watch import watch_policies
 from trizone.router.catalog import RouterCatalog
 from trizone.router.cross_origin import ANY, CrossOrigin
+from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
 from trizone.router.http import HttpServer
 from trizone.router.limits import Limits
@@ -55,6 +57,8 @@ class Router:
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file."""
         self._settings = settings
+        self._fault_agent = FaultAgent(settings, transport)
+        transport = self._fault_agent.transport
         self.region = settings.region
         self.requests = RequestMetrics(REGISTRY)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
@@ -65,6 +69,7 @@ class Router:
         self._file_users = [key.user for key in known_keys]
         self._policy_watch: asyncio.Task[None] | None = None
         self.guard = self._make_guard(keyring, known_keys, clock)
+        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, REGISTRY)
         self._gateway = Gateway(
             targets=targets(),
             registry=REGISTRY,
@@ -77,6 +82,7 @@ class Router:
             guard=self.guard,
             observer=self.requests,
             slow_seconds=settings.slow_request_seconds,
+            faults=self.faults,
             admin_pages=status_pages(settings, transport, self.catalog),
         )
         self.limits = Limits(
@@ -139,6 +145,7 @@ class Router:
             self.address = self._record.address = f"{host}:{bound[0].getsockname()[1]}"
             self.catalog.start()
             await self.catalog.ready()
+            await self._fault_agent.start(self.faults.apply)
             self._policy_watch = asyncio.create_task(watch_policies(self.catalog, self._file_users, self._settings))
             if self._https is not None:
                 self._refreshing = asyncio.create_task(_refresh(self._https))
@@ -155,6 +162,7 @@ class Router:
         self._listeners = []
         await self._http.close(FINISH_SECONDS)
         await self._gateway.close()
+        await self._fault_agent.stop()
         await self.executor.close()
         await self.catalog.close()
 

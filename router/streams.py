@@ -152,10 +152,14 @@ def decode_iterator(text: str) -> tuple[str, ShardIterator]:
 def check_age(iterator: ShardIterator, now: float) -> None:
     """Raises `ExpiredIteratorException` for an iterator that is too old at `now`, in seconds since the epoch."""
     if now * 1000 > iterator.issued_ms + ITERATOR_SECONDS * 1000:
-        raise ApiError(
-            "ExpiredIteratorException",
-            "The shard iterator has expired. Shard iterators are only valid for 15 minutes",
-        )
+        raise expired_iterator()
+
+
+def expired_iterator() -> ApiError:
+    """The error for an iterator that is too old."""
+    return ApiError(
+        "ExpiredIteratorException", "The shard iterator has expired. Shard iterators are only valid for 15 minutes"
+    )
 
 
 def invalid_iterator() -> ApiError:

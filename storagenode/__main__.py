@@ -14,6 +14,7 @@ from trizone.cluster.access import STORAGE_NODE
 from trizone.cluster.advertise import advertised, beside
 from trizone.cluster.clock import SystemClock
 from trizone.cluster.executor import ThreadExecutor
+from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.grpc_security import security_of
 from trizone.cluster.grpc_transport import GrpcTransport
 from trizone.cluster.lmdb_build import require_bundled_lmdb
@@ -25,6 +26,7 @@ from trizone.cluster.status_server import StatusServer
 from trizone.cluster.telemetry import process_registry
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.data_folder import FolderError, take_folder
+from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.identity import IdentityError
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.metrics import StorageNodeMetrics
@@ -49,7 +51,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor, executor = ThreadExecutor("log"), ThreadExecutor("work", WORKER_THREADS)
     stores = LmdbStores(disk, f"{settings.data}/partitions", f"{settings.data}/trash", clock.wall)
-    node = StorageNode(settings, Seams(clock, disk, stores, transport, SystemRandom(), log_executor, executor))
+    faults = FaultAgent(settings, transport)
+    node = StorageNode(settings, Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor))
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))
     broken: list[BaseExceptionGroup[BaseException]] = []
@@ -61,6 +64,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         _log.info("storage node %s serves at %s", settings.name, node.address, extra={"metrics": status.address})
         settle_garbage()
         running = asyncio.ensure_future(node.run())
+        await faults.start(NodeFaults(node).apply)
         stopper = asyncio.ensure_future(stop.wait())
         await asyncio.wait((running, stopper), return_when=asyncio.FIRST_COMPLETED)
         stopper.cancel()
@@ -69,6 +73,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     except* (IdentityError, LogError, StoreError) as failures:
         broken.append(failures)
     finally:
+        await faults.stop()
         await status.stop()
         await transport.close()
         executor.close()

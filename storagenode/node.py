@@ -63,6 +63,7 @@ from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.pressure import Pressure
 from trizone.storagenode.starting import open_log, when_there_is_room
+from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import marks
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
@@ -127,6 +128,7 @@ class StorageNode:
         self._server: Server | None = None
         self.tasks = Tasks()
         self._stopping = asyncio.Event()
+        self.stale_reads = StaleReads()
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
         self.pressure = Pressure(self)
         self._catalog_writer = CatalogWriter(seams.disk, settings.data, self.space, seams.executor, seams.clock)

@@ -13,6 +13,7 @@ from importlib.metadata import PackageNotFoundError, version
 from trizone.arguments import Parser
 from trizone.cluster_commands import add_commands
 from trizone.errors import CommandError
+from trizone.fault_commands import add_fault_commands
 from trizone.node_commands import add_node_commands
 from trizone.parent import die_with_parent
 from trizone.region_commands import add_region_commands
@@ -35,6 +36,7 @@ def parser() -> argparse.ArgumentParser:
     add_status_commands(commands)
     add_table_commands(commands)
     add_request_commands(commands)
+    add_fault_commands(commands)
     add_commands(commands)
     add_user_commands(commands)
     add_region_commands(commands)

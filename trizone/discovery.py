@@ -25,7 +25,8 @@ def _name(host: str, port: int) -> str:
     return f"\0trizone-up/{host}:{port}"
 
 
-def _is_own_user(connection: socket.socket) -> bool:
+def is_own_user(connection: socket.socket) -> bool:
+    """Whether this user owns the other end of a Unix socket."""
     _, user, _ = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
     return bool(user == os.geteuid())
 
@@ -35,7 +36,7 @@ async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
     """Let `find_directory` find `data` while the block runs."""
 
     def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if _is_own_user(writer.get_extra_info("socket")):
+        if is_own_user(writer.get_extra_info("socket")):
             writer.write(os.fsencode(data))
         writer.close()
 
@@ -55,6 +56,6 @@ def find_directory(host: str, port: int) -> Path | None:
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(ANSWER_S)
             connection.connect(_name(listening, port))
-            if _is_own_user(connection) and (answer := connection.recv(8192)):
+            if is_own_user(connection) and (answer := connection.recv(8192)):
                 return Path(os.fsdecode(answer))
     return None

@@ -1,4 +1,4 @@
-"""Reads a router's admin routes. Requests are signed with the AWS credentials in the environment, if there are any."""
+"""Calls a router's admin routes. Requests are signed with the AWS credentials in the environment, if there are any."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import os
 import ssl
 import time
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from trizone.errors import CommandError
 from trizone.router.access import sigv4
@@ -20,14 +21,28 @@ ANSWER_S = 15.0
 ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and AWS_REGION to the cluster's region."
 
 
+class AdminRequest(NamedTuple):
+    """A request to an admin route."""
+
+    method: str
+    path: str
+    body: bytes = b""
+    timeout_s: float = ANSWER_S
+
+
 def get(endpoint: Endpoint, path: str) -> tuple[Endpoint, bytes]:
+    """As `send`, for a GET."""
+    return send(endpoint, AdminRequest("GET", path), os.environ)
+
+
+def send(endpoint: Endpoint, request: AdminRequest, environment: Mapping[str, str]) -> tuple[Endpoint, bytes]:
     """The endpoint with the scheme that worked, and the body of its answer. Raises CommandError."""
     problem: Exception | None = None
     # HTTPS comes first, so that the signature is encrypted where the router offers it.
     for scheme in [endpoint.scheme] if endpoint.scheme else ["https", "http"]:
         tried = endpoint._replace(scheme=scheme)
         try:
-            return tried, _get(tried, path)
+            return tried, _send(tried, request, environment)
         except ssl.SSLCertVerificationError as error:
             raise CommandError(
                 f"The certificate of {tried} is not trusted ({error.verify_message}); "
@@ -40,13 +55,16 @@ def get(endpoint: Endpoint, path: str) -> tuple[Endpoint, bytes]:
     raise CommandError(f"No Trizone router answers at {endpoint}: {reason}.", code=1)
 
 
-def _get(endpoint: Endpoint, path: str) -> bytes:
+def _send(endpoint: Endpoint, request: AdminRequest, environment: Mapping[str, str]) -> bytes:
+    method, path, sent, timeout_s = request
     if endpoint.scheme == "http":
-        connection = http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=ANSWER_S)
+        connection = http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
     else:
-        connection = http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=ANSWER_S, context=_trusted())
+        connection = http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=_trusted())
     try:
-        connection.request("GET", path, headers=_signed_headers(endpoint.address, path, os.environ))
+        connection.request(
+            method, path, sent or None, _signed_headers(endpoint.address, path, environment, method, sent)
+        )
         answer = connection.getresponse()
         body = answer.read()
     finally:
@@ -54,6 +72,8 @@ def _get(endpoint: Endpoint, path: str) -> bytes:
     if answer.status == 200:
         return body
     if answer.status == 400 and (message := _message(body)):
+        if b'#ValidationException"' in body:
+            raise CommandError(message if message.endswith("?") else f"{message}.", code=1)
         raise CommandError(f"{endpoint} refused the request: {message}. {ADVICE}", code=1)
     raise CommandError(f"{endpoint} answers {path} with HTTP status {answer.status}; try --config or --data.", code=1)
 
@@ -83,8 +103,10 @@ def _variable(environment: Mapping[str, str], name: str) -> str:
     return value
 
 
-def _signed_headers(host: str, path: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """The headers of a GET with Signature Version 4."""
+def _signed_headers(
+    host: str, path: str, environment: Mapping[str, str], method: str = "GET", body: bytes = b""
+) -> dict[str, str]:
+    """The headers of a request with Signature Version 4."""
     key, secret = (
         _variable(environment, "AWS_ACCESS_KEY_ID"),
         environment.get("AWS_SECRET_ACCESS_KEY", "").strip("\r\n"),
@@ -98,8 +120,8 @@ def _signed_headers(host: str, path: str, environment: Mapping[str, str]) -> dic
     region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
     scope, names = f"{date[:8]}/{region}/dynamodb/aws4_request", ";".join(headers)
     lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-    no_body = hashlib.sha256().hexdigest().encode()
-    request = sigv4.canonical_request(b"GET", path.encode(), b"", lines.encode(), names.encode(), no_body)
+    digest = hashlib.sha256(body).hexdigest().encode()
+    request = sigv4.canonical_request(method.encode(), path.encode(), b"", lines.encode(), names.encode(), digest)
     text = f"{sigv4.ALGORITHM}\n{date}\n{scope}\n{hashlib.sha256(request).hexdigest()}"
     signature = hmac.digest(sigv4.signing_key(secret.encode(), scope.split("/")), text.encode(), "sha256").hex()
     authorization = f"{sigv4.ALGORITHM} Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}"

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import socket
 import threading
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Future
 from types import TracebackType
 from typing import Any, Self, get_type_hints
@@ -18,13 +18,17 @@ from typing import Any, Self, get_type_hints
 import msgspec
 import uvloop
 
+from trizone.cluster.memory_transport import MemoryNetwork
 from trizone.cluster.settings import RouterSettings, StorageNodeSettings
 from trizone.composition import zones_of
+from trizone.faults import Faults
 from trizone.services import Services
 from trizone.temporary import temporary_folder
 
 START_S = 10.0
 STOP_S = 10.0
+EXCHANGE_S = 0.1
+"""Shorter than a real replicator's interval, so that a test gets its global table sooner."""
 ROUTER_SETTINGS = ("account_id", "index_wait_seconds", "retry_seconds")
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
@@ -39,7 +43,7 @@ class Cluster:
     Also an asynchronous context manager. Start one per test run rather than one per test, and give tables random names.
     With `credentials`, an access key and its secret, requests must be signed with them; otherwise signatures are not
     checked. `settings` accepts those of docs/configuration.md that a client can observe: `ROUTER_SETTINGS` and
-    `NODE_SETTINGS`.
+    `NODE_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
     """
 
     def __init__(
@@ -49,7 +53,11 @@ class Cluster:
         credentials: tuple[str, str] | None = None,
         *,
         settings: Mapping[str, Any] | None = None,
+        other_regions: Sequence[str] = (),
     ) -> None:
+        self.regions = (region, *other_regions)
+        if isinstance(other_regions, str) or len(set(self.regions)) < len(self.regions):
+            raise ValueError(f"other_regions is a list of different regions, without {region}")
         if auto_admins not in (1, 3):
             raise ValueError("auto-admin has one member or three")
         settings, known = settings or {}, ROUTER_SETTINGS + NODE_SETTINGS
@@ -65,7 +73,7 @@ class Cluster:
         self._stop: asyncio.Event | None = None
         self._thread: threading.Thread | None = None
         self._started: Future[str] = Future()
-        self._address = ""
+        self._addresses: dict[str, str] = {}
         self._turn = asyncio.Lock()
         self._stack = contextlib.AsyncExitStack()
         self._services: Services
@@ -77,17 +85,34 @@ class Cluster:
             raise RuntimeError(_NOT_RUNNING)
         return self._endpoint
 
-    def client(self, service: str = "dynamodb") -> Any:
-        """A boto3 client. Needs boto3, which Trizone itself does not install."""
+    def endpoint_in(self, region: str) -> str:
+        """The endpoint of one of `regions`. Raises ValueError for another name."""
+        if region not in self.regions:
+            raise ValueError(f"there is no region {region!r}; the regions are {', '.join(self.regions)}")
+        if self._endpoint is None:
+            raise RuntimeError(_NOT_RUNNING)
+        return f"http://{self._addresses[region]}"
+
+    @property
+    def faults(self) -> Faults:
+        """Injects faults. See docs/faults.md."""
+        return self.faults_in(self.region)
+
+    def faults_in(self, region: str) -> Faults:
+        """Injects faults into one of `regions`."""
+        return Faults(self.endpoint_in(region), self._credentials or ("any", "any"), region)
+
+    def client(self, service: str = "dynamodb", *, region: str | None = None, config: Any = None) -> Any:
+        """A boto3 client, with botocore's `config`. Needs boto3, which Trizone itself does not install."""
         import boto3
 
-        return boto3.client(service, **self._connection())
+        return boto3.client(service, config=config, **self._connection(region or self.region))
 
-    def resource(self) -> Any:
+    def resource(self, *, region: str | None = None, config: Any = None) -> Any:
         """A boto3 resource, for boto3's tables. Needs boto3, as `client` does."""
         import boto3
 
-        return boto3.resource("dynamodb", **self._connection())
+        return boto3.resource("dynamodb", config=config, **self._connection(region or self.region))
 
     @property
     def nodes(self) -> list[str]:
@@ -96,21 +121,25 @@ class Cluster:
 
     def kill(self, node: str) -> None:
         """Stop one of `nodes` as a crash would. Its data stays. Raises ValueError for another name."""
-        self._command(lambda: self._services.kill(node))
+        self.faults.kill(node)
+
+    def freeze(self, node: str) -> None:
+        """Suspend one of `nodes` until `faults.clear()` or `restart`. Raises ValueError for another name."""
+        self.faults.freeze(node)
 
     def restart(self, node: str) -> None:
         """Start one of `nodes` on its data, after killing it if it runs. Raises ValueError for another name."""
-        self._command(lambda: self._services.restart(node))
+        self.faults.restart(node)
 
     def reset(self) -> None:
-        """Start over without tables or transaction tokens, with all nodes running. Endpoint and clients stay valid."""
+        """Start over without tables, transaction tokens or faults. Endpoint and clients stay valid."""
         self._command(self._replace_services)
 
-    def _connection(self) -> dict[str, str]:
+    def _connection(self, region: str) -> dict[str, str]:
         access_key, secret = self._credentials or ("any", "any")
         return {
-            "endpoint_url": self.endpoint,
-            "region_name": self.region,
+            "endpoint_url": self.endpoint_in(region),
+            "region_name": region,
             "aws_access_key_id": access_key,
             "aws_secret_access_key": secret,
         }
@@ -121,7 +150,7 @@ class Cluster:
             raise RuntimeError("the cluster was started before; make a new one")
         self._thread = threading.Thread(target=self._main, name="trizone", daemon=True)
         self._thread.start()
-        self._endpoint = self._started.result(START_S)
+        self._endpoint = self._started.result(START_S * len(self.regions))
 
     def close(self) -> None:
         """Stop it and remove its data."""
@@ -169,10 +198,12 @@ class Cluster:
         """The thread: everything runs and ends on its loop."""
         try:
             # Bound but not listening: it keeps the port for the router while `reset` replaces that.
-            with socket.socket() as reserved:
-                reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                reserved.bind(("127.0.0.1", 0))
-                self._address = f"127.0.0.1:{reserved.getsockname()[1]}"
+            with contextlib.ExitStack() as sockets:
+                for region in self.regions:
+                    reserved = sockets.enter_context(socket.socket())
+                    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                    reserved.bind(("127.0.0.1", 0))
+                    self._addresses[region] = f"127.0.0.1:{reserved.getsockname()[1]}"
                 uvloop.run(self._serve())
         except BaseException as error:  # passed to the thread that waits for the start
             if not self._started.done():
@@ -184,7 +215,7 @@ class Cluster:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
         try:
             await self._replace_services()
-            self._started.set_result(f"http://{self._address}")
+            self._started.set_result(f"http://{self._addresses[self.region]}")
             await self._stop.wait()
         finally:
             async with self._turn:
@@ -192,15 +223,23 @@ class Cluster:
 
     async def _replace_services(self) -> None:
         await self._stack.aclose()
-        self._services = Services(
-            self.region,
+        network = MemoryNetwork()
+        self._services, *_ = [await self._start_region(region, network) for region in self.regions]
+
+    async def _start_region(self, region: str, network: MemoryNetwork) -> Services:
+        peers = tuple(f"{other}=replicator.{other}:7000" for other in self.regions if other != region)
+        replicator = {"listen": f"replicator.{region}:7000", "peers": peers, "exchange_interval": EXCHANGE_S}
+        services = Services(
+            region,
             self._stack.enter_context(temporary_folder()),
+            network,
+            replicator if peers else None,
             auto_admins=self._auto_admins,
             credentials=self._credentials,
-            router_settings={**self._router_settings, "own_listen": self._address},
+            router_settings={**self._router_settings, "own_listen": self._addresses[region]},
             **self._node_settings,
         )
-        await self._stack.enter_async_context(self._services)
+        return await self._stack.enter_async_context(services)
 
 
 def _checked(settings: Mapping[str, Any], names: tuple[str, ...], kind: type) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ipaddress
 import os
 import signal
 import socket
@@ -39,6 +40,7 @@ from trizone.discovery import announced
 from trizone.errors import CommandError
 from trizone.greeting import Started, greeting
 from trizone.log_tail import LogTail, follow
+from trizone.node_faults import serve_node_faults
 from trizone.operator_access import FOLDER
 from trizone.readiness import wait_until_ready
 from trizone.supervisor import Child, Command
@@ -153,8 +155,8 @@ class Launcher:
             options.replace_after,
             self._host,
         )
-        if options.settings:
-            self._members = [with_settings(member, options.settings) for member in self._members]
+        settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
+        self._members = [with_settings(member, settings) for member in self._members]
         self._certificates = directory.path / FOLDER if cluster.tls else None
         if self._certificates is not None:
             make_certificates(self._certificates, cluster.cluster_id, options.host)
@@ -241,8 +243,10 @@ class Launcher:
         tails = asyncio.create_task(follow([*logs, LogTail("launcher", self._log, lambda _: None)]))
         self._record("info", f"starting at {self.endpoint}")
         tasks = [asyncio.create_task(self._keep(child)) for child in self._children.values()]
+        nodes = {name: child for name, child in self._children.items() if child.command.spare}
+        node_faults = serve_node_faults(self._members[0].settings.cluster_id, nodes)
         try:
-            async with announced(self._host, self._port, self._directory.path):
+            async with announced(self._host, self._port, self._directory.path), node_faults:
                 await self._start_up()
                 await self._stop.wait()
         finally:

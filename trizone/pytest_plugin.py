@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from trizone.faults import Faults
     from trizone.in_process import Cluster
 
 
@@ -39,3 +40,16 @@ def trizone_client(trizone_cluster: Cluster) -> Iterator[Any]:
     client = trizone_cluster.client()
     yield client
     client.close()
+
+
+@pytest.fixture
+def trizone_faults(request: pytest.FixtureRequest) -> Iterator[Faults]:
+    """The faults of `trizone_cluster`, or of `trizone` if the test uses only that cluster. They end with the test."""
+    from trizone.faults import Faults
+
+    if "trizone" in request.fixturenames and "trizone_cluster" not in request.fixturenames:
+        faults = Faults(request.getfixturevalue("trizone"))
+    else:
+        faults = request.getfixturevalue("trizone_cluster").faults
+    yield faults
+    faults.clear()

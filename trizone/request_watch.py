@@ -64,7 +64,9 @@ class Watcher:
 
 def watch(target: Path | Endpoint, *, table: str | None, errors: bool, as_json: bool) -> NoReturn:
     """Print requests until interrupted. Raises CommandError if a router refuses the first poll."""
-    watchers = [Watcher(endpoint) for endpoint in ([target] if isinstance(target, Endpoint) else _routers(target))]
+    watchers = [
+        Watcher(endpoint) for endpoint in ([target] if isinstance(target, Endpoint) else router_endpoints(target))
+    ]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not as_json:
         print(_LINE.format("time", "operation", "table", "status", "ms", "error"))
@@ -85,7 +87,7 @@ def line_of(record: RequestRecord) -> str:
     return _LINE.format(moment, *map(printable, cells)).rstrip()
 
 
-def _routers(data: Path) -> list[Endpoint]:
+def router_endpoints(data: Path) -> list[Endpoint]:
     """Each router's own endpoint. Also points the signing of requests at this cluster's region and authority."""
     settings, run = settings_of(data, []), DataDirectory(data).run_file()
     if run is None:

@@ -9,10 +9,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
 from trizone.autoadmin.state import MemoryState
 from trizone.cluster.clock import SystemClock
 from trizone.cluster.executor import ThreadExecutor
+from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.faults.messages import StoppedNodes
 from trizone.cluster.ids import cluster_id
 from trizone.cluster.local_disk import LocalDisk
 from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
@@ -23,6 +26,7 @@ from trizone.dynamo.user import User
 from trizone.replicator.service import Replicator
 from trizone.router.access.credentials import KnownKey
 from trizone.router.service import Router
+from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
@@ -63,6 +67,8 @@ class Services:
         self._random = SystemRandom()
         self._cluster_id = cluster_id(self._random)
         self._stack = AsyncExitStack()
+        self._faults = FaultController(self._cluster_id, self._clock, self._supervise)
+        self._killed: frozenset[str] = frozenset()
         self._admin_addresses = _admin_addresses(self._cluster_id, auto_admins)
         self.nodes: list[StorageNode] = []
         self.auto_admins: list[AutoAdmin] = []
@@ -89,6 +95,7 @@ class Services:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Stop all services in reverse order."""
+        await self._faults.close()
         await self._stack.aclose()
 
     async def kill(self, name: str) -> None:
@@ -106,6 +113,12 @@ class Services:
     async def add_router(self, **settings: Any) -> Router:
         """Start another router, on a port of its own."""
         return await self._start_router(self._stack, settings)
+
+    async def _supervise(self, nodes: StoppedNodes) -> None:
+        """Follow the faults. A frozen node keeps running here, while the transports hold all its messages."""
+        before, self._killed = self._killed, nodes.killed
+        for name in sorted(before ^ nodes.killed):
+            await (self.restart(name) if name in before else self.kill(name))
 
     def _index_of(self, name: str) -> int:
         names = [node.settings.name for node in self.nodes]
@@ -132,13 +145,14 @@ class Services:
         settings = AutoAdminSettings(
             cluster_id=self._cluster_id,
             region=self._region,
+            faults="on",
             data=str(self._folder),
             listen=address,
             peers=tuple(other for other in self._admin_addresses if other != address),
         )
         transport, executor = self._transport(stack), self._executor(stack, "auto-admin")
         auto_admin = AutoAdmin(settings, MemoryState(), transport, executor, self._clock, self._random)
-        await auto_admin.start()
+        await auto_admin.start(self._faults.handlers)
         stack.push_async_callback(auto_admin.stop)
         return auto_admin
 
@@ -153,6 +167,7 @@ class Services:
         settings = StorageNodeSettings(
             cluster_id=self._cluster_id,
             region=self._region,
+            faults="on",
             name=f"{zone}-1",
             zone=zone,
             listen=address,
@@ -160,12 +175,12 @@ class Services:
             auto_admins=self._admin_addresses,
             **self.node_settings,
         )
-        disk = LocalDisk()
+        disk, faults = LocalDisk(), FaultAgent(settings, self._transport(stack))
         seams = Seams(
             clock=self._clock,
             disk=disk,
             stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", self._clock.wall),
-            transport=self._transport(stack),
+            transport=faults.transport,
             random=self._random,
             log_executor=self._executor(stack, f"{zone}-log"),
             executor=self._executor(stack, zone),
@@ -174,12 +189,15 @@ class Services:
         await node.start()
         running = asyncio.create_task(node.run())
         stack.push_async_callback(_kill, node, running, self._network.server(node.address), seams)
+        stack.push_async_callback(faults.stop)
+        await faults.start(NodeFaults(node).apply)
         return node
 
     async def _start_router(self, stack: AsyncExitStack, overrides: Mapping[str, Any]) -> Router:
         settings = RouterSettings(
             cluster_id=self._cluster_id,
             region=self._region,
+            faults="on",
             auto_admins=self._admin_addresses,
             seeds=tuple(node.address for node in self.nodes),
             regions=self._regions(),
@@ -199,19 +217,19 @@ class Services:
         peers = self._replicator_settings.get("peers", ())
         return (self._region, *(peer.partition("=")[0] for peer in peers))
 
-    async def _start_replicator(self, stack: AsyncExitStack, settings: dict[str, Any]) -> Replicator:
-        replicator = Replicator(
-            ReplicatorSettings(
-                cluster_id=self._cluster_id,
-                region=self._region,
-                auto_admins=self._admin_addresses,
-                seeds=tuple(node.address for node in self.nodes),
-                **settings,
-            ),
-            self._transport(stack),
-            self._clock,
-            self._random,
+    async def _start_replicator(self, stack: AsyncExitStack, overrides: dict[str, Any]) -> Replicator:
+        settings = ReplicatorSettings(
+            cluster_id=self._cluster_id,
+            region=self._region,
+            faults="on",
+            auto_admins=self._admin_addresses,
+            seeds=tuple(node.address for node in self.nodes),
+            **overrides,
         )
+        faults = FaultAgent(settings, self._transport(stack))
+        stack.push_async_callback(faults.stop)
+        await faults.start()
+        replicator = Replicator(settings, faults.transport, self._clock, self._random)
         stack.push_async_callback(replicator.stop)
         await replicator.start()
         return replicator

@@ -102,12 +102,15 @@ class Child:
         self._backoff = Backoff()
         self._process: asyncio.subprocess.Process | None = None
         self._stopping = asyncio.Event()
+        self._may_run = asyncio.Event()
+        self._may_run.set()
+        self._killed_on_purpose = self._frozen = False
 
     async def run(self) -> None:
         """Keep the process running until `stop`."""
         lives = 0
-        while not self._stopping.is_set():
-            started = time.monotonic()
+        while await self._may_run.wait() and not self._stopping.is_set():
+            started, self._killed_on_purpose = time.monotonic(), False
             try:
                 code = await self._live()
             except OSError as error:  # no room for the log, or for another process
@@ -116,6 +119,9 @@ class Child:
             lives += 1
             if self._stopping.is_set():
                 return
+            if self._killed_on_purpose:
+                self._say(f"{self.command.name} was killed by a fault; it starts again when the fault ends.")
+                continue
             if code == BAD_SETTINGS and lives == 1 and not self.command.spare:
                 self.failure = self._sentence()
                 return
@@ -158,6 +164,8 @@ class Child:
             os.close(descriptor)
         if self._stopping.is_set():  # `stop` was called during the start
             self._send(signal.SIGTERM)
+        elif self._killed_on_purpose or self._frozen:  # or `hold` was
+            self._send(signal.SIGKILL if self._killed_on_purpose else signal.SIGSTOP)
         self._set_pid(self._process.pid)
         ended = asyncio.ensure_future(self._process.wait())
         await asyncio.wait([ended], timeout=STEADY_S)
@@ -179,8 +187,25 @@ class Child:
         reason = f" ({last_line(log)})" if code > 0 else ""
         self._say(f"{name} {how_it_ended(code)}{reason}; starting it again {when}.")
 
+    async def hold(self, *, killed: bool, frozen: bool) -> None:
+        """Keep the process down or suspended for an injected fault, or let it run."""
+        if self._stopping.is_set():
+            return
+        if killed:
+            self._may_run.clear()
+            self._killed_on_purpose = True
+            self._send(signal.SIGKILL)
+            if self._process is not None:
+                await self._process.wait()
+        else:
+            self._may_run.set()
+        if frozen != self._frozen:
+            self._frozen = frozen
+            self._send(signal.SIGSTOP if frozen else signal.SIGCONT)
+
     async def stop(self, grace_s: float) -> None:
         """Terminate the process, kill it after `grace_s`, and wait for its exit."""
+        await self.hold(killed=False, frozen=False)
         self._stopping.set()
         process = self._process
         if process is None or process.returncode is not None:
@@ -196,6 +221,7 @@ class Child:
     def kill(self) -> None:
         """End the process at once."""
         self._stopping.set()
+        self._may_run.set()
         self._send(signal.SIGKILL)
 
     def _send(self, number: signal.Signals) -> None:

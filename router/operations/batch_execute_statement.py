@@ -176,7 +176,7 @@ def _response(member: _Member) -> bytes:
     """DynamoDB names the table unless the statement was refused before it ran."""
     name = b"" if member.table is None else b'"TableName":' + orjson.dumps(member.table.name)
     if member.error is not None:
-        error = _error(member.error)
+        error = statement_error(member.error)
         refused = not name or member.error.type == "ValidationException"
         return b'{"Error":%b}' % error if refused else b'{"Error":%b,%b}' % (error, name)
     item = _item(member)
@@ -190,7 +190,8 @@ def _item(member: _Member) -> bytes:
     return member.reply.write.attributes
 
 
-def _error(error: ApiError) -> bytes:
+def statement_error(error: ApiError) -> bytes:
+    """The `Error` of one statement, as JSON."""
     code = _CODES.get(error.type, "InternalServerError")
     item = b"" if error.item is None else b',"Item":' + dump(error.item)
     return b'{"Code":%b,"Message":%b%b}' % (orjson.dumps(code), orjson.dumps(error.message), item)

@@ -12,6 +12,7 @@ from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.usage import Usages
 from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.state.stale_reads import StaleReads
 
 Hosted = TypeVar("Hosted", contravariant=True)
 """The class of the replicas, which depends on this module."""
@@ -24,6 +25,7 @@ class Host(Protocol[Hosted]):
     log: NodeLog
     flusher: Flusher
     space: DiskSpace
+    stale_reads: StaleReads
     usages: Usages
     is_busy: Callable[[], bool]
     """Whether the load is high enough that long reads must pause between slices."""

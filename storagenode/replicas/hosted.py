@@ -52,7 +52,9 @@ class HostedReplica:
         self.store = store
         self.nodes = nodes
         self._host = self.events = host
-        self.partition = PartitionMachine(self.store, item_collection_bytes_max=self._host.item_collection_bytes_max)
+        self.partition = PartitionMachine(
+            self.store, item_collection_bytes_max=self._host.item_collection_bytes_max, stale=self._host.stale_reads
+        )
         self.wanted_schema: Table | None = None
         self.dropped = False
         self.led_epoch = 0  # the last epoch in which it led
@@ -100,7 +102,9 @@ class HostedReplica:
         self.steps += 1
         self.applying.clear()
         self.damage = NO_DAMAGE
-        self.partition = PartitionMachine(self.store, item_collection_bytes_max=self._host.item_collection_bytes_max)
+        self.partition = PartitionMachine(
+            self.store, item_collection_bytes_max=self._host.item_collection_bytes_max, stale=self._host.stale_reads
+        )
         self._host.changed(self)
 
     @property

@@ -32,6 +32,7 @@ class DiskSpace:
         self.free = settings.disk_reserve_bytes
         self.short = False
         self.short_since = 0.0
+        self.treat_as_full = False  # by an injected fault
         self.ballast = Ballast(disk, settings.data, node_ballast_bytes(settings.log_segment_bytes))
         self._settings = settings
         self._disk = disk
@@ -48,7 +49,7 @@ class DiskSpace:
 
     def measure(self, *, log_is_short: bool) -> None:
         """Update `free` and `short`, and log a change of `short`."""
-        self.free = self._disk.free(self._settings.data)
+        self.free = 0 if self.treat_as_full else self._disk.free(self._settings.data)
         cause = self._cause(log_is_short)
         if cause and not self.short:
             self.short_since = self._clock.boottime()
@@ -60,6 +61,8 @@ class DiskSpace:
         self.short = bool(cause)
 
     def _cause(self, log_is_short: bool) -> str:
+        if self.treat_as_full:
+            return "the fault disk-full is set"
         if self.free < self._settings.disk_reserve_bytes:
             return f"{self.free} bytes free, less than disk_reserve_bytes"
         if log_is_short:

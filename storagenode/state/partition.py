@@ -37,6 +37,7 @@ from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
+from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.transactions import Transactions
 from trizone.storagenode.state.writes import (
@@ -62,10 +63,13 @@ class PartitionMachine:
         store: Store,
         *,
         item_collection_bytes_max: int = ITEM_COLLECTION_BYTES_MAX,
+        stale: StaleReads | None = None,
         parent: PartitionMachine | None = None,
     ) -> None:
         """`parent`: the sealed partition that `store` was just derived from."""
         self._store = store
+        self._stale = stale or StaleReads()
+        self._stale.forget(store)
         self.items = items = Items(store, item_collection_bytes_max)
         self.deduplication = known = Deduplication(store, items.in_flight, parent and parent.deduplication)
         self._transactions = Transactions(store, items, known.proposed)
@@ -232,6 +236,8 @@ class PartitionMachine:
         batch = builder.finish()
         batch.forget_operation_ids_before = self.deduplication.applied.first_position
         batch.forget_changes_to = self._changes_passed(builder)
+        if self._stale.active:
+            self._stale.record(self._store, self.schema, batch)
         self._store.write(batch)
         self.row_sums.add(entries[-1].position, self._store.row_sum())
         self._after_apply(builder)
@@ -271,6 +277,8 @@ class PartitionMachine:
 
     def get(self, request: storage_pb2.Get) -> storage_pb2.ItemReply:
         """GetItem. Raises CorruptItem."""
+        if self._stale.active and not request.consistent:
+            return _read(request.key, self._stale.view(self._store, self.schema).get(request.key), request.projection)
         return _read(request.key, self._store.get(request.key), request.projection)
 
     @property
@@ -292,6 +300,8 @@ class PartitionMachine:
     def query_slice(self, request: storage_pb2.Query, page: PartitionPage) -> bool:
         """Evaluate some more rows into `page`; whether the page is finished. Raises CorruptItem."""
         assert self.schema is not None, "a partition without a schema serves nothing"
+        if self._stale.active and not request.consistent:
+            return run_slice(self._stale.view(self._store, self.schema), request, page, self.schema)
         return run_slice(self._store, request, page, self.schema)
 
     def statistics(self) -> storage_pb2.StatisticsReply:

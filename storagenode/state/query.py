@@ -20,6 +20,7 @@ from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.keys import next_key, row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump, load
+from trizone.storagenode.state.stale_reads import RowHistory
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store
 
@@ -56,7 +57,9 @@ class PartitionPage:
 class _Evaluation:
     """What a query does to each row."""
 
-    def __init__(self, store: Store, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> None:
+    def __init__(
+        self, store: Store | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
+    ) -> None:
         self._store = store
         self._page = page
         self._schema = schema
@@ -96,7 +99,7 @@ class _Evaluation:
         return size, body
 
 
-def run_slice(store: Store, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
+def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
     """Evaluate the next rows of `request` into `page`. True when the page is finished. Raises CorruptItem."""
     start, end = _bounds(request, page)
     page.index = request.index

@@ -1,0 +1,254 @@
+"""Keeps the cluster's injected faults, counts their hits, and sends them to every process.
+
+Processes use the member with the lowest address. One counter for all routers makes "the next N requests" exact. Faults
+live in memory only, so they need no quorum or disk space, and they end with this process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from itertools import count
+from typing import Final, TypeAlias
+
+import msgspec
+
+from trizone.cluster.access import REPLICATOR, ROUTER
+from trizone.cluster.clock import Clock
+from trizone.cluster.faults import messages
+from trizone.cluster.faults.messages import FaultState, NodeLocation, StoppedNodes
+from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
+from trizone.cluster.sender import Sender
+from trizone.cluster.transport import Handlers, Stream
+
+ACTIVE_MAX: Final = 100
+ENDED_MAX: Final = 1_000
+"""Ended faults are kept so that tests can read their hits."""
+CONNECT_SECONDS: Final = 2.0
+ACKNOWLEDGE_SECONDS: Final = 10.0
+NODE_START_SECONDS: Final = 30.0
+
+Supervise: TypeAlias = Callable[[StoppedNodes], Awaitable[None]]
+"""Stops these nodes and starts all others. Raises FaultError."""
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _FaultEntry:
+    id: int
+    fault: Fault
+    hits: int = 0
+    ends_at: float | None = None
+    timer: asyncio.TimerHandle | None = None
+
+
+@dataclass(slots=True, eq=False)
+class _AgentSession:
+    name: str
+    sender: Sender
+    acknowledged: int = -1
+
+
+class FaultController:
+    """Adding or clearing a fault returns once every running process has put the change into effect."""
+
+    def __init__(self, cluster_id: str, clock: Clock, supervise: Supervise) -> None:
+        self.handlers = Handlers({messages.COMMAND: self._serve_command}, {messages.WATCH: self._serve_agent})
+        self._cluster_id = cluster_id
+        self._clock = clock
+        self._supervise = supervise
+        self._ids = count(1)
+        self._active: dict[int, _FaultEntry] = {}
+        self._ended: dict[int, _FaultEntry] = {}
+        self._nodes: dict[str, NodeLocation] = {}
+        self._iterators: deque[str] = deque(maxlen=ENDED_MAX)
+        self._state = FaultState()
+        self._stopped = StoppedNodes()
+        self._supervising = asyncio.Lock()
+        self._sessions: set[_AgentSession] = set()
+        self._sessions_changed = asyncio.Event()
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def close(self) -> None:
+        """Cancel the timers, so that no node starts while the cluster stops."""
+        self._end(self._active)
+        async with self._supervising:  # a node must not be left half started
+            for task in self._tasks:
+                task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    async def _serve_command(self, message: bytes) -> bytes:
+        try:
+            entries = await self._perform(msgspec.json.decode(message, type=messages.FaultCommand))
+        except (FaultError, msgspec.DecodeError) as error:
+            return msgspec.json.encode(messages.FaultReply(error=str(error)))
+        return msgspec.json.encode(messages.FaultReply([self._status(entry) for entry in entries]))
+
+    async def _perform(self, command: messages.FaultCommand) -> list[_FaultEntry]:
+        if command.cluster_id != self._cluster_id:
+            raise FaultError("This auto-admin belongs to another cluster.")
+        match command.action:
+            case messages.CountHit(ids, iterator):
+                entries = self._count_hit(ids)
+                if entries and entries[0].fault.kind == "expired-iterator":
+                    self._iterators.append(iterator)  # it stays expired, on every router
+                    await self._publish()
+                return entries
+            case messages.AddFault(fault, nodes):
+                self._nodes = nodes
+                return [await self._add(fault)]
+            case messages.ListFaults(id_):
+                return self._select(id_)
+            case messages.ClearFaults(id_):
+                entries = self._select(id_)
+                self._end(entry.id for entry in entries)
+                if id_ is None:
+                    self._iterators.clear()
+                await self._publish()
+                return entries
+
+    def _select(self, id_: int | None) -> list[_FaultEntry]:
+        if id_ is None:
+            return list(self._active.values())
+        if (entry := self._active.get(id_) or self._ended.get(id_)) is None:
+            raise FaultError(f"There is no fault {id_}.")
+        return [entry]
+
+    def _status(self, entry: _FaultEntry) -> FaultStatus:
+        active, left = entry.id in self._active, None
+        if active and entry.ends_at is not None:
+            left = round(max(0.0, entry.ends_at - self._clock.boottime()), 3)
+        return FaultStatus(entry.id, entry.fault, active, entry.hits, left)
+
+    async def _add(self, fault: Fault) -> _FaultEntry:
+        await self._await_agents(fault)
+        if len(self._active) >= ACTIVE_MAX:
+            raise FaultError(f"There are {ACTIVE_MAX} faults already; clear some.")
+        entry = _FaultEntry(next(self._ids), fault)
+        self._active[entry.id] = entry
+        _log.info("fault %d begins: %r", entry.id, str(fault))
+        try:
+            await self._publish()
+        except FaultError:
+            self._expire(entry.id)
+            raise
+        if fault.kind == "restart":
+            stops = [each for each in self._active.values() if each.fault.kind in ("kill", "freeze")]
+            self._end(each.id for each in stops if each.fault.node == fault.node)
+        if "seconds" not in KINDS[fault.kind].optional:
+            self._end([entry.id])
+            await self._publish()
+        elif fault.seconds is not None and entry.id in self._active:
+            entry.ends_at = self._clock.boottime() + fault.seconds
+            entry.timer = asyncio.get_running_loop().call_later(fault.seconds, self._expire, entry.id)
+        return entry
+
+    async def _await_agents(self, fault: Fault) -> None:
+        """Give processes that have just started the time to connect."""
+        names = {ROUTER, REPLICATOR} if fault.kind == "cut-region" else {ROUTER}
+        if fault.kind not in REQUEST_KINDS:
+            names |= {node.name for node in self._nodes.values()} - self._stopped.killed - self._stopped.frozen
+        await self._until(lambda: names <= {each.name for each in self._sessions}, CONNECT_SECONDS)
+
+    def _count_hit(self, ids: list[int]) -> list[_FaultEntry]:
+        entry = next((self._active[id_] for id_ in ids if id_ in self._active), None)
+        if entry is None:
+            return []
+        entry.hits += 1
+        if entry.hits == entry.fault.next:
+            self._expire(entry.id)
+        return [entry]
+
+    def _end(self, ids: Iterable[int]) -> None:
+        for id_ in list(ids):
+            if (entry := self._active.pop(id_, None)) is None:
+                continue
+            if entry.timer is not None:
+                entry.timer.cancel()
+            _log.info("fault %d ends", id_)
+            self._ended[id_] = entry
+            if len(self._ended) > ENDED_MAX:
+                del self._ended[next(iter(self._ended))]
+
+    def _expire(self, id_: int) -> None:
+        async def publish() -> None:
+            try:
+                await self._publish()
+            except FaultError as error:
+                _log.warning("fault %d did not end cleanly: %s", id_, error)
+
+        self._end([id_])
+        task = asyncio.create_task(publish())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _publish(self) -> None:
+        """Put the active faults into effect. A process that hangs gets them when it resumes. Raises FaultError."""
+        version = self._state.version + 1
+        faults = {id_: entry.fault for id_, entry in self._active.items()}
+        self._state = FaultState(version, faults, self._nodes, frozenset(self._iterators))
+        for session in self._sessions:
+            session.sender.wake()
+        started = await self._stop_nodes()
+
+        def starting() -> frozenset[str]:
+            running = {each.name for each in self._sessions if each.acknowledged >= version}
+            return started - running - self._stopped.killed - self._stopped.frozen
+
+        def acknowledged() -> bool:
+            stopped = self._stopped.killed | self._stopped.frozen
+            return all(each.acknowledged >= version or each.name in stopped for each in self._sessions)
+
+        await self._until(acknowledged, ACKNOWLEDGE_SECONDS)
+        await self._until(lambda: not starting(), NODE_START_SECONDS)
+        if late := starting():
+            raise FaultError(f"The node {min(late)} has not started within {NODE_START_SECONDS:g} s; see its log.")
+
+    async def _stop_nodes(self) -> frozenset[str]:
+        """Have the supervisor follow the faults. Returns the nodes that it starts."""
+        async with self._supervising:
+            killed = frozenset(str(fault.node) for fault in self._state.of_kind("kill", "restart"))
+            frozen = frozenset(str(fault.node) for fault in self._state.of_kind("freeze"))
+            before, wanted = self._stopped, StoppedNodes(killed, frozen - killed)
+            if wanted != before:
+                await self._supervise(wanted)
+                self._stopped = wanted
+                self._sessions_changed.set()
+            return before.killed - killed
+
+    async def _until(self, holds: Callable[[], bool], seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while not holds():
+                    self._sessions_changed.clear()
+                    await self._sessions_changed.wait()
+
+    async def _serve_agent(self, stream: Stream) -> None:
+        if (message := await stream.receive()) is None:
+            return
+        hello = msgspec.json.decode(message, type=messages.AgentHello)
+        if hello.cluster_id != self._cluster_id:
+            return
+        sent: FaultState | None = None
+
+        def unsent() -> list[bytes]:
+            nonlocal sent
+            before, sent = sent, self._state
+            return [] if before is sent else [msgspec.json.encode(sent)]
+
+        with closing(Sender(stream, unsent, stream.close)) as sender:
+            session = _AgentSession(hello.name, sender)
+            self._sessions.add(session)
+            sender.wake()
+            try:
+                while (message := await stream.receive()) is not None:
+                    session.acknowledged = int(message)
+                    self._sessions_changed.set()
+            finally:
+                self._sessions.discard(session)
+                self._sessions_changed.set()

@@ -1,0 +1,46 @@
+"""Asks `trizone up`, the parent of this process, to kill, freeze and start storage nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+
+import msgspec
+
+from trizone.cluster.faults.messages import FaultReply, StoppedNodes, launcher_socket
+from trizone.cluster.faults.model import FaultError
+
+
+class LauncherClient:
+    """The connection stays open: when it ends, the launcher lets all nodes run again."""
+
+    def __init__(self, cluster_id: str) -> None:
+        self._address = launcher_socket(os.getppid(), cluster_id)
+        self._connection: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+
+    async def supervise(self, nodes: StoppedNodes) -> None:
+        """Stop these nodes and start all others. Raises FaultError."""
+        try:
+            reader, writer = self._connection = self._connection or await self._connect()
+            writer.write(msgspec.json.encode(nodes) + b"\n")
+            reply = msgspec.json.decode(await reader.readline(), type=FaultReply)
+        except (OSError, msgspec.DecodeError):
+            self.close()
+            if nodes.killed:
+                raise FaultError("Only trizone up can kill and start nodes; use freeze, or your supervisor.") from None
+            return  # the transports hold a frozen node's messages anyway
+        if reply.error:
+            raise FaultError(reply.error)
+
+    async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        with socket.socket(socket.AF_UNIX) as connection:  # uvloop cannot connect to an abstract name
+            connection.setblocking(False)
+            connection.connect(self._address)
+            return await asyncio.open_unix_connection(sock=connection.dup())
+
+    def close(self) -> None:
+        """Close the connection."""
+        if self._connection is not None:
+            self._connection[1].close()
+            self._connection = None

@@ -1,0 +1,1 @@
+"""Injects faults into requests, and serves the route that sets them."""

@@ -1,0 +1,97 @@
+"""A router's faults: the route that sets, lists and clears them, and the gateway's hook."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Sequence
+from typing import Final
+
+import msgspec
+import orjson
+
+from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, ListFaults, NodeLocation
+from trizone.cluster.faults.model import PATH, REQUEST_KINDS, Fault, FaultError, FaultStatus, fault_from
+from trizone.cluster.requests.executor import Executor
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.catalog import RouterCatalog
+from trizone.router.faults.injection import FaultyRequest
+from trizone.router.faults.preparation import prepare
+from trizone.router.faults.validation import check_fault
+from trizone.router.gateway import HttpRequest, Operation
+
+COMMAND_SECONDS: Final = 60.0
+_TARGET: Final = re.compile(PATH.encode() + rb"(?:/([0-9]{1,18}))?")
+
+
+class RouterFaults:
+    """`active`: a fault may affect requests. The methods that take or return faults raise FaultError."""
+
+    def __init__(
+        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Collection[str]
+    ) -> None:
+        self.active = False
+        self._agent = agent
+        self._catalog = catalog
+        self._executor = executor
+        self._operations = operations
+        self._state = FaultState()
+
+    async def apply(self, state: FaultState) -> None:
+        """Follow the active faults."""
+        kinds = REQUEST_KINDS | {"lose-region"}
+        faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in kinds}
+        self._state = msgspec.structs.replace(state, faults=faults)
+        self.active = bool(faults or state.iterators)
+
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Operation:
+        """The operation under the active faults, for one request."""
+        return FaultyRequest(self._agent, self._state, operation, drop_reply).plan
+
+    async def add(self, fault: Fault) -> Sequence[FaultStatus]:
+        """Set a fault in the whole region. Returns its status."""
+        self._check_allowed()
+        await self._catalog.refresh()
+        topology = self._catalog.topology
+        check_fault(fault, topology, self._operations, self._catalog.regions)
+        await prepare(fault, self._catalog, self._executor)
+        nodes = {node.address: NodeLocation(node.name, node.zone) for node in topology.nodes.values()}
+        return await self._agent.command(AddFault(fault, nodes), COMMAND_SECONDS)
+
+    async def list(self, id_: int | None = None) -> Sequence[FaultStatus]:
+        """The active faults, or one fault even if it has ended."""
+        self._check_allowed()
+        return await self._agent.command(ListFaults(id_), COMMAND_SECONDS)
+
+    async def clear(self, id_: int | None = None) -> Sequence[FaultStatus]:
+        """End one fault or all, and return them."""
+        self._check_allowed()
+        return await self._agent.command(ClearFaults(id_), COMMAND_SECONDS)
+
+    async def serve(self, request: HttpRequest) -> bytes:
+        """Answer an admin's request to the route. Raises ApiError."""
+        # A browser adds Origin to every PUT and DELETE, even to the page's own host, and a page cannot remove it.
+        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
+            raise ApiError("AccessDeniedException", "Web pages cannot use faults")
+        try:
+            return msgspec.json.encode(await self._route(request))
+        except FaultError as error:
+            raise validation(str(error)) from None
+        except orjson.JSONDecodeError:
+            raise validation("A fault must be a JSON object.") from None
+
+    async def _route(self, request: HttpRequest) -> Sequence[FaultStatus]:
+        if found := _TARGET.fullmatch(request.target):
+            id_ = int(found[1]) if found[1] else None
+            match request.method:
+                case b"GET":
+                    return await self.list(id_)
+                case b"DELETE":
+                    return await self.clear(id_)
+                case b"PUT" if id_ is None:
+                    return await self.add(fault_from(orjson.loads(request.body)))
+        raise FaultError(f"Use GET, PUT or DELETE on {PATH}, or GET or DELETE on {PATH}/ID.")
+
+    def _check_allowed(self) -> None:
+        if not self._agent.allowed:
+            raise FaultError('This cluster allows no faults; start all its processes with the setting faults = "on".')

@@ -1,0 +1,43 @@
+"""The work on partitions that precedes a fault."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from trizone.cluster.faults.model import Fault
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.topology import Partition
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
+from trizone.router.catalog import RouterCatalog
+
+INDEX_SECONDS: Final = 5.0
+POLL_MS: Final = 100
+
+
+async def prepare(fault: Fault, catalog: RouterCatalog, executor: Executor) -> None:
+    """Let indexes catch up before they turn stale, so that only later writes are hidden."""
+    if fault.kind == "stale-index":
+        names = [fault.table] if fault.table else catalog.topology.table_names()
+        waits = [
+            _await_index(executor, table, partition, index.table)
+            for table in filter(None, map(catalog.find, names))
+            for index in table.global_indexes
+            for partition in catalog.topology.partitions_of(table.id)
+        ]
+        await asyncio.gather(*waits)
+
+
+async def _await_index(executor: Executor, table: Table, partition: Partition, index_table: int) -> None:
+    wait = storage_pb2.IndexWait(index_table=index_table, wait_ms=POLL_MS)
+    with suppress(ApiError, TimeoutError):  # an index that cannot catch up is stale already
+        async with asyncio.timeout(INDEX_SECONDS):
+            while True:
+                reply = await executor.call(Call.to(partition, table, storage_pb2.Statistics(index_wait=wait)))
+                wait.position = reply.statistics.index_lacks
+                if not wait.position:
+                    return

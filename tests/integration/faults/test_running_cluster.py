@@ -1,0 +1,129 @@
+"""Faults in the processes of `trizone up`, with two routers and signatures enforced."""
+
+import json
+import os
+import signal
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.request import urlopen
+
+import boto3
+import pytest
+
+from tests.integration.faults.programs import NO_RETRIES, create_table, ids, put
+from tests.integration.launching import eventually, is_alive, running
+from trizone.__main__ import main
+from trizone.data_directory import DataDirectory
+from trizone.faults import FaultError, Faults
+
+ADMIN, USER = ("TRIZEXAMPLEEXAMPLE01", "the admin's secret"), ("TRIZEXAMPLEEXAMPLE02", "the user's secret")
+NODE = "us-east-1a-1"
+SMALL = ("--port", "0", "--set", "log_segment_bytes=1048576")
+
+
+@pytest.fixture(scope="module", params=[(), pytest.param(("--auto-admins", "3", "--tls"), marks=pytest.mark.slow)])
+def data(tmp_path_factory, request):
+    folder = tmp_path_factory.mktemp("faults")
+    users = folder / "users.toml"
+    users.write_text('[users.root]\nadmin = true\nkeys.{} = "{}"\n[users.app]\nkeys.{} = "{}"\n'.format(*ADMIN, *USER))
+    users.chmod(0o600)
+    auth = ("--auth", "enforce", "--credentials", str(users), "--key-file", str(folder / "key"))
+    with running("--data", str(folder / "data"), "--routers", "2", *SMALL, *auth, *request.param) as up:
+        up.endpoint()
+        yield folder / "data"
+        assert up.stop() == 0
+
+
+@pytest.fixture
+def fault(data, monkeypatch, capsys):
+    """Runs `trizone fault`, and returns its output."""
+    for name, value in zip(("ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "REGION"), (*ADMIN, "us-east-1"), strict=True):
+        monkeypatch.setenv(f"AWS_{name}", value)
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(data / "certs/ca.pem"))
+
+    def run(line, code=0):
+        assert main(["fault", *line.split(), "--data", str(data)]) == code
+        return "".join(capsys.readouterr())
+
+    yield run
+    run("clear")
+
+
+def processes(data):
+    return {each.name: each for each in DataDirectory(data).run_file().processes}
+
+
+def endpoint(data, router=1):
+    return f"http{'s' * (data / 'certs').exists()}://{processes(data)[f'router-{router}'].address}"
+
+
+def client_of(data, router=1):
+    keys = {"aws_access_key_id": ADMIN[0], "aws_secret_access_key": ADMIN[1]}
+    return boto3.client("dynamodb", "us-east-1", endpoint_url=endpoint(data, router), config=NO_RETRIES, **keys)
+
+
+def test_two_routers_fail_exactly_the_next_requests_and_count_them(data, fault):
+    clients = [client_of(data, 1), client_of(data, 2)]
+    table = create_table(clients[0])
+    fault(f"add throttle --table {table} --next 7")
+    with ThreadPoolExecutor(8) as pool:
+        results = [pool.submit(put, clients[number % 2], table, chr(65 + number)) for number in range(24)]
+    assert (sum(bool(each.exception()) for each in results), len(ids(clients[1], table))) == (7, 17)
+    pages = [urlopen(f"http://{processes(data)[f'router-{n}'].metrics}/metrics").read().decode() for n in (1, 2)]
+    lines = [line for line in "".join(pages).splitlines() if "ThrottlingException" in line]
+    assert sum(float(line.split()[-1]) for line in lines) == 7
+
+
+def test_a_fault_from_the_command_line_ends_after_ten_minutes(fault):
+    fault("add slow --delay 2")
+    fault("add conflict --forever")
+    limited, endless = json.loads(fault("list --json"))
+    assert (500 < limited["seconds_left"] <= 600, endless["seconds_left"]) == (True, None)
+    assert "slow delay=2 seconds=600" in fault("list")
+    assert fault(f"clear {limited['id']}") == fault("clear") == "Cleared 1 fault.\n"
+    assert fault("list") == "No fault is set.\n"
+    assert fault("add kill --node a", code=1).startswith("There is no node 'a'; the nodes are us-east-1a-1, ")
+
+
+def test_only_admins_use_faults(data, fault):
+    for credentials, problem in ((USER, "not an admin"), ((ADMIN[0], "wrong"), "signature"), (("", ""), "Token")):
+        faults = Faults(endpoint(data), credentials)
+        for call in (faults.throttle, faults.list, faults.clear):
+            with pytest.raises(FaultError, match=problem):
+                call()
+    assert fault("list") == "No fault is set.\n"
+
+
+def test_nodes_are_frozen_killed_and_restarted(data, fault):
+    client, pid = client_of(data), processes(data)[NODE].pid
+    table = create_table(client)
+    fault(f"add freeze --node {NODE}")
+    eventually(lambda: "(stopped)" in Path(f"/proc/{pid}/status").read_text())
+    put(client, table, "a")
+    fault(f"add kill --node {NODE}")
+    put(client, table, "b")
+    assert (is_alive(pid), processes(data)[NODE].pid) == (False, None)
+    fault(f"add restart --node {NODE}")
+    fault("add cut-zone --zone us-east-1b")
+    put(client, table, "c")
+    assert ids(client, table) == "abc"
+
+
+@pytest.mark.slow
+def test_faults_end_with_their_auto_admin(data, fault):
+    table = create_table(client_of(data))
+    fault(f"add kill --node {NODE}")
+    fault("add internal-error")
+    _, pid = min((each.address, each.pid) for each in processes(data).values() if each.role == "autoadmin")
+    os.kill(pid, signal.SIGKILL)
+    eventually(lambda: processes(data)[NODE].pid and main(["fault", "list", "--data", str(data)]) == 0)
+    assert put(client_of(data), table) == 0
+
+
+@pytest.mark.slow
+def test_faults_can_be_turned_off(tmp_path):
+    with (
+        running("--data", str(tmp_path), *SMALL, "--set", "faults=off") as up,
+        pytest.raises(FaultError, match="allows no"),
+    ):
+        Faults(up.endpoint()).throttle()

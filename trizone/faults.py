@@ -1,0 +1,192 @@
+"""The client that injects faults, into a `trizone.Cluster` or a running cluster. See docs/faults.md."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import builtins
+import os
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any, Literal, Self, TypedDict, Unpack
+
+import msgspec
+
+from trizone import endpoint_client
+from trizone.cluster.faults.model import PATH, Fault, FaultError, FaultStatus, fault_from
+from trizone.errors import CommandError
+from trizone.target import parse_endpoint
+
+__all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
+
+ANSWER_S = 120.0
+"""A command may wait for a node to start or a partition to split."""
+
+
+class RequestScope(TypedDict, total=False):
+    """Which requests a fault affects: by default, all that read or write items until it is cleared.
+
+    `key` holds the partition key or the whole key, as plain values or as attribute values.
+    """
+
+    table: str
+    operation: str
+    key: Mapping[str, Any]
+    next: int
+    seconds: float
+
+
+class FaultHandle:
+    """A fault that was set. As a context manager, it ends with the block."""
+
+    def __init__(self, faults: Faults, id_: int) -> None:
+        self.id = id_
+        self._faults = faults
+
+    @property
+    def hits(self) -> int:
+        """How many requests it has affected, for the kinds that take `next`."""
+        return self._faults.status(self.id).hits
+
+    @property
+    def active(self) -> bool:
+        """Whether it is still in effect."""
+        return self._faults.status(self.id).active
+
+    def clear(self) -> None:
+        """End it, unless it has ended."""
+        self._faults.clear(self.id)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.clear()
+
+
+class Faults:
+    """The faults of the region at `endpoint`. Each method blocks until it has taken effect, or raises FaultError.
+
+    `credentials`, an admin's access key and secret, and `region` default to the AWS variables in the environment.
+    """
+
+    def __init__(self, endpoint: str, credentials: tuple[str, str] | None = None, region: str | None = None) -> None:
+        try:
+            self._endpoint = parse_endpoint(endpoint)
+        except argparse.ArgumentTypeError as error:
+            raise FaultError(f"{error}.") from None
+        self._variables = {"AWS_REGION": region} if region else {}
+        if credentials:
+            key, secret = credentials
+            self._variables |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": ""}
+
+    def add(self, kind: str, **options: Any) -> FaultHandle:
+        """Set a fault by the name that the command line uses."""
+        if isinstance(key := options.get("key"), Mapping):
+            options["key"] = {name: _key_value(value) for name, value in key.items()}
+        try:
+            body = msgspec.json.encode(fault_from({"kind": kind, **options}))
+        except UnicodeEncodeError:
+            raise FaultError("The options of a fault must be valid Unicode.") from None
+        return FaultHandle(self, self._request("PUT", None, body)[0].id)
+
+    def list(self) -> builtins.list[FaultStatus]:
+        """The active faults, oldest first."""
+        return self._request("GET", None)
+
+    def status(self, id_: int) -> FaultStatus:
+        """One fault, even if it has ended."""
+        return self._request("GET", id_)[0]
+
+    def clear(self, id_: int | None = None) -> builtins.list[FaultStatus]:
+        """End one fault or all, and return them. Killed nodes start again."""
+        return self._request("DELETE", id_)
+
+    def throttle(
+        self, *, reason: str | None = None, index: str | None = None, **scope: Unpack[RequestScope]
+    ) -> FaultHandle:
+        """Throttle requests, for a `reason` such as "AccountLimit" or "TableWriteKeyRangeThroughputExceeded"."""
+        return self.add("throttle", reason=reason, index=index, **scope)
+
+    def unprocessed(self, *, items: int | None = None, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Leave the last `items` of each batch unprocessed: by default half, and never all."""
+        return self.add("unprocessed", items=items, **scope)
+
+    def conflict(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Fail writes and cancel transactions with TransactionConflict."""
+        return self.add("conflict", **scope)
+
+    def internal_error(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Answer with InternalServerError. The request has no effect."""
+        return self.add("internal-error", **scope)
+
+    def lost_reply(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Apply a write and close the connection. As on DynamoDB, a retry without a token is applied again."""
+        return self.add("lost-reply", **scope)
+
+    def slow(self, delay: float, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Execute requests, and hold their replies for `delay` seconds."""
+        return self.add("slow", delay=delay, **scope)
+
+    def expired_iterator(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Answer GetRecords with ExpiredIteratorException. The iterator stays expired."""
+        return self.add("expired-iterator", **scope)
+
+    def stale_reads(self, lag: float, *, table: str | None = None, seconds: float | None = None) -> FaultHandle:
+        """Hide each later write from eventually consistent reads for `lag` seconds."""
+        return self.add("stale-reads", lag=lag, table=table, seconds=seconds)
+
+    def stale_index(
+        self, lag: float, *, table: str | None = None, index: str | None = None, seconds: float | None = None
+    ) -> FaultHandle:
+        """Hide each later write from global secondary indexes for `lag` seconds."""
+        return self.add("stale-index", lag=lag, table=table, index=index, seconds=seconds)
+
+    def kill(self, node: str, *, seconds: float | None = None) -> FaultHandle:
+        """Stop a storage node as a crash would. It starts again when the fault ends."""
+        return self.add("kill", node=node, seconds=seconds)
+
+    def freeze(self, node: str, *, seconds: float | None = None) -> FaultHandle:
+        """Suspend a storage node: its connections stay open, and it sends nothing."""
+        return self.add("freeze", node=node, seconds=seconds)
+
+    def restart(self, node: str) -> None:
+        """Start a storage node on its data, after killing it if it runs. This ends its kill and freeze faults."""
+        self.add("restart", node=node)
+
+    def cut_zone(
+        self, zone: str, *, direction: Literal["both", "in", "out"] = "both", seconds: float | None = None
+    ) -> FaultHandle:
+        """Stop the messages into a zone's storage nodes, out of them, or both."""
+        return self.add("cut-zone", zone=zone, direction=direction, seconds=seconds)
+
+    def disk_full(self, node: str | None = None, *, seconds: float | None = None) -> FaultHandle:
+        """Treat one storage node's disk as full, or all of them."""
+        return self.add("disk-full", node=node, seconds=seconds)
+
+    def lose_region(self, *, seconds: float | None = None) -> FaultHandle:
+        """Close clients' connections without a reply, and stop replication to and from the region."""
+        return self.add("lose-region", seconds=seconds)
+
+    def cut_region(self, *, seconds: float | None = None) -> FaultHandle:
+        """Stop replication to and from the region, so that two regions can write the same item."""
+        return self.add("cut-region", seconds=seconds)
+
+    def _request(self, method: str, id_: int | None, body: bytes = b"") -> builtins.list[FaultStatus]:
+        request = endpoint_client.AdminRequest(method, PATH if id_ is None else f"{PATH}/{id_}", body, ANSWER_S)
+        try:
+            self._endpoint, answer = endpoint_client.send(self._endpoint, request, {**os.environ, **self._variables})
+            return msgspec.json.decode(answer, type=list[FaultStatus])
+        except CommandError as error:
+            raise FaultError(str(error)) from None
+        except msgspec.DecodeError:
+            raise FaultError(f"The server at {self._endpoint} is not a Trizone router.") from None
+
+
+def _key_value(value: Any) -> Any:
+    """A key value of boto3's client or resource, as `Fault.key` holds it."""
+    if isinstance(value, Mapping) and list(value) in (["S"], ["N"], ["B"]):
+        (value,) = value.values()
+    if isinstance(value, bytearray) or hasattr(value, "__bytes__"):
+        return base64.b64encode(bytes(value)).decode()
+    return str(value) if type(value) in (int, Decimal) else value
