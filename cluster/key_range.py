@@ -7,6 +7,9 @@ from typing import Final
 
 from trizone.dynamo.keys import AFTER_ALL_KEYS, HASH_SIZE, ROW_KEY_SIZE_MAX
 
+SPLIT_IDS: Final = 32
+"""An order to split reserves this many consecutive ids: left child, right child, and their replicas."""
+
 _LAST_HASH: Final = b"\xff" * HASH_SIZE
 
 
@@ -64,6 +67,16 @@ class Split:
     cut: bytes
     left: int
     right: int
+
+    @property
+    def children(self) -> tuple[int, int]:
+        """Left and right."""
+        return self.left, self.right
+
+    def replica_ids(self, voter: int) -> tuple[int, int]:
+        """The ids of the children's replicas beside the parent's voter of this index."""
+        assert 2 * voter + 4 <= SPLIT_IDS, "a partition has a handful of voters"
+        return self.right + 2 * voter + 1, self.right + 2 * voter + 2
 
 
 def _plus(hash_: bytes, step: int) -> bytes:

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from trizone.replication.changes import Change, Promote, changed
 from trizone.replication.duties import EffectsBuilder
 from trizone.replication.effects import NOTHING, Covered, Effects, Fetch
+from trizone.replication.election import Ballot
 from trizone.replication.elections import Elections
 from trizone.replication.membership import Membership
 from trizone.replication.messages import (
@@ -124,6 +125,16 @@ class Replica(Elections):
                 self._stand_at = now + self.timing.election_max
             else:
                 self._ask_around(now, duties)
+        return self._done(duties)
+
+    def lead_first_epoch(self, epoch: int, now: float) -> Effects:
+        """Leads without an election, in a new group whose founders all begin with a vote for this replica in `epoch`.
+
+        No lease precedes that epoch. The caller ensures that the replica has not led it before a restart.
+        """
+        duties = EffectsBuilder()
+        if (self.epoch, self.vote) == (epoch, self.replica) and self._log.last_epoch < epoch and self._may_stand():
+            self._be_leader(Ballot(epoch, ordered=True), now, duties)
         return self._done(duties)
 
     def leader_gone(self, epoch: int, now: float) -> Effects:

@@ -62,6 +62,15 @@ from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.pressure import Pressure
+from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.coordinator import Coordinator
+from trizone.storagenode.splits.live_copy import LiveCopies
+from trizone.storagenode.splits.members import MemberCalls
+from trizone.storagenode.splits.participant import Participant
+from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
+from trizone.storagenode.splits.participants import Participants
+from trizone.storagenode.splits.release import Release
+from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import marks
@@ -166,6 +175,7 @@ class StorageNode:
                 "Node/Catalog": self._answer_catalog,
                 "Node/Status": self._answer_status,
                 SNAPSHOT_METHOD: self._serve_snapshot,
+                SPLIT_METHOD: self.participants.serve,
                 SUMS_METHOD: self._serve_sums,
             },
             streams={"Storage/Requests": self._serve_requests, PEER_METHOD: self._serve_peer},
@@ -203,9 +213,23 @@ class StorageNode:
         self.replicas = Replicas(
             self, self.identity.node, seams.stores, folder, seams.executor, self.peers, self.timing, random
         )
+        copies = LiveCopies(seams.stores, seams.executor, self.snapshots.pace)
+        children = Children(self.replicas, copies, lambda: self.topology, self.clock)
+        release = Release(copies, self.snapshots, folder, self.log)
+        participant = partial(Participant, children=children, release=release, space=self.space, clock=self.clock)
+        self.participants = Participants(self.identity, self.replicas, self.space, self.tasks, participant)
+        members = MemberCalls(self.identity, self.participants, self.peers, self.transport, self.clock)
+        sealing = Sealing(self.replicas, self.clock, self.elections.beat_soon)
+        self.coordinator = Coordinator(
+            members, sealing, lambda: self.topology, self.clock, self.tasks, settings.log_keep_seconds
+        )
         reads = ReadHandler(self.clock, self.tasks, self.is_busy, self.regions, self.propagation)
-        writes = WriteHandler(self.clock, self.tasks, LogReader(self.log, seams.executor), self.pressure)
-        self.dispatcher = Dispatcher(self.replicas.get, reads, writes, self.space, self.tasks)
+        writes = WriteHandler(
+            self.clock, self.tasks, LogReader(self.log, seams.executor), self.pressure, self.replicas.get
+        )
+        self.dispatcher = Dispatcher(
+            self.replicas.get, self.participants.expects, reads, writes, self.space, self.tasks
+        )
         self.replicas.before_drop = self._catalog_writer.saved
         for found in recovered.replicas.values():
             self.replicas.recover(found, self.topology)
@@ -238,6 +262,9 @@ class StorageNode:
                 ):
                     group.create_task(work)
                 self._follow(self.topology.full())
+                for hosted in self.replicas:
+                    if hosted.partition.split is not None:
+                        self.sealed(hosted)
                 await self._stopping.wait()
                 await self.elections.hand_over_all()
                 await self.flusher.stop()
@@ -355,11 +382,20 @@ class StorageNode:
         if hosted.replica.role == "leader":
             self.elections_won += hosted.replica.epoch != hosted.led_epoch
             hosted.led_epoch = hosted.replica.epoch
+            self.coordinator.consider(hosted)
             self.elections.beat_soon()
 
     def changed(self, hosted: HostedReplica) -> None:
         """Wake propagation to the table's indexes and other regions."""
         self.followers.loop.wake(hosted)
+
+    def sealed(self, hosted: HostedReplica) -> None:
+        """Go on with the replica's split, and report it."""
+        self.participants.of(hosted).wake()
+        self.coordinator.consider(hosted)
+        if not hosted.children_durable:
+            self.reports.replicas.touch(hosted.partition_id)
+            self.session.changed()
 
     def report_soon(self) -> None:
         """Report to auto-admin without waiting for the next interval."""
@@ -377,7 +413,8 @@ class StorageNode:
 
     def install(self, hosted: HostedReplica) -> None:
         """Get a snapshot for the replica from its leader."""
-        self.installer.install(hosted)
+        if not self.participants.will_endow(hosted):
+            self.installer.install(hosted)
 
     def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool) -> None:
         """Start repairing the replica."""
@@ -474,10 +511,13 @@ class StorageNode:
             self.peers.forget(node)
         for partition in change.partitions:
             self.replicas.follow(partition, self.topology)
+            if partition.split is not None and (hosted := self.replicas.get(partition.id)) is not None:
+                self.coordinator.consider(hosted)
         if change.partitions:
             self.followers.loop.wake_all()
         for record in change.tables:
-            for partition in self.topology.partitions_of(record.table.id):
+            table = record.table.id
+            for partition in (*self.topology.partitions_of(table), *self.topology.sealed_partitions_of(table)):
                 if (hosted := self.replicas.get(partition.id)) is not None:
                     hosted.want_schema(record.table)
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.convert import split_to_wire
 from trizone.cluster.wire import node_pb2
 from trizone.replication.lease import NEVER
 from trizone.storagenode.followers.propagation import Propagation
@@ -48,7 +49,18 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
         learners=membership.learners,
         lacks_state=replica.lacks_state or replica.wanted_snapshot is not None,
         log_only=replica.log_only,
+        split=_split_report(hosted),
     )
+
+
+def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
+    if (seal := hosted.partition.lineage.seal) is None:
+        return hosted.split_report
+    report = node_pb2.SplitReport(split=split_to_wire(seal.split), sealed_at=seal.position)
+    report.retirable = hosted.split_report is not None and hosted.split_report.retirable
+    for each in seal.founders:
+        report.members.add(node=each.node, left=each.children[0], right=each.children[1], log_only=each.log_only)
+    return report
 
 
 def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object, ...]:

@@ -39,6 +39,7 @@ def open_log(
     stop = marks.last_stop(disk, data)
     if stop is LastStop.KEEPS_CRASHING:
         _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
+    stores.clear_staged()
     marks.discard_untrusted(stop, stores)
     marks.forget_clean(disk, data)
     log, recovered = NodeLog.open(

@@ -244,7 +244,7 @@ class BeatReply(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ...) -> None: ...
 
 class SplitRequest(_message.Message):
-    __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right")
+    __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right", "left_replica", "right_replica")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -254,6 +254,8 @@ class SplitRequest(_message.Message):
     CUT_FIELD_NUMBER: _ClassVar[int]
     LEFT_FIELD_NUMBER: _ClassVar[int]
     RIGHT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_REPLICA_FIELD_NUMBER: _ClassVar[int]
+    RIGHT_REPLICA_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     to_node: int
     partition: int
@@ -263,7 +265,9 @@ class SplitRequest(_message.Message):
     cut: bytes
     left: int
     right: int
-    def __init__(self, cluster_id: _Optional[str] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., replica: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., cut: _Optional[bytes] = ..., left: _Optional[int] = ..., right: _Optional[int] = ...) -> None: ...
+    left_replica: int
+    right_replica: int
+    def __init__(self, cluster_id: _Optional[str] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., replica: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., cut: _Optional[bytes] = ..., left: _Optional[int] = ..., right: _Optional[int] = ..., left_replica: _Optional[int] = ..., right_replica: _Optional[int] = ...) -> None: ...
 
 class SplitReply(_message.Message):
     __slots__ = ("state", "copied_bytes", "obstacle")

@@ -55,14 +55,23 @@ class FlushQueue:
         self.add(frame_record(record_type, partition, a, b, payload), (record_type, partition, a, b, payload))
 
     def take(self, size_max: int) -> Batch:
-        """Dequeue the longest prefix of at most `size_max` bytes, or a single larger chunk."""
+        """Dequeue the longest prefix of at most `size_max` bytes, or a single larger chunk.
+
+        Adjacent records of one partition stay together, so that a crash never leaves a replica half opened.
+        """
         batch = self._batch
         if batch.size <= size_max:
             self._batch = Batch()
             return batch
         size, count = len(batch.chunks[0]), 1
-        while count < len(batch.chunks) and size + len(batch.chunks[count]) <= size_max:
+        while count < len(batch.chunks) and (
+            size + len(batch.chunks[count]) <= size_max or _belong_together(*batch.puts[count - 1 : count + 1])
+        ):
             size += len(batch.chunks[count])
             count += 1
         self._batch = Batch(batch.chunks[count:], batch.puts[count:], batch.size - size)
         return Batch(batch.chunks[:count], batch.puts[:count], size)
+
+
+def _belong_together(first: Put, second: Put) -> bool:
+    return len(first) > 2 and len(second) > 2 and first[1] == second[1]

@@ -64,6 +64,10 @@ class Host(Protocol[Hosted]):
         """There may be news for the readers of the partition's change rows."""
         ...
 
+    def sealed(self, hosted: Hosted) -> None:
+        """The state of a sealed replica has changed, or it was just sealed."""
+        ...
+
     def apply_later(self, hosted: Hosted, *, soon: bool) -> None:
         """Schedule the replica to apply its committed entries. `soon`: something waits for them."""
         ...

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from trizone.cluster.wire import common_pb2
+from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
 from trizone.replication.messages import Append, AppendReply, Entry, Message
@@ -20,6 +21,7 @@ from trizone.storagenode.replicas.host import Host as Host
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
+from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.store import Store, StoreBroken
@@ -65,6 +67,14 @@ class HostedReplica:
         self._was_leader = False
         self._commit_told = 0
         self.damage = NO_DAMAGE
+        birth = self.partition.lineage.birth
+        self.keys = ALL_KEYS if birth is None else birth.keys
+        """From the state of a child. Any other partition gets its range from the catalog, with its table."""
+        self.held: list[Callable[[], None]] | None = None
+        """While the leader seals the partition: for each request that waits, the function that refuses it."""
+        self.split_report: node_pb2.SplitReport | None = None
+        self.children_durable = False
+        """Whether the children of this sealed replica no longer depend on it."""
         self.applying = ApplyQueue(store, self._write_to_store, self._applied_to, self._cannot_apply)
 
     def refusal(self, reason: common_pb2.Refusal.Reason, schema_version: int = 0) -> common_pb2.Refusal:
@@ -92,20 +102,27 @@ class HostedReplica:
         self.applying.clear()
         self.perform(self.replica.lose_state(self._host.clock.boottime()))
 
-    def state_restored(self) -> None:
-        """The rebuilt store is in place: resume applying the log."""
-        self.state_replaced()
+    def state_restored(self, parent: PartitionMachine | None = None) -> None:
+        """The rebuilt store is in place: resume applying the log. `parent`: the state that it was derived from."""
+        self.state_replaced(parent)
         self.perform(self.replica.restored(self.partition.applied.position))
 
-    def state_replaced(self) -> None:
+    def state_replaced(self, parent: PartitionMachine | None = None) -> None:
         """The store now holds another state, from a snapshot."""
         self.steps += 1
         self.applying.clear()
         self.damage = NO_DAMAGE
         self.partition = PartitionMachine(
-            self.store, item_collection_bytes_max=self._host.item_collection_bytes_max, stale=self._host.stale_reads
+            self.store,
+            item_collection_bytes_max=self._host.item_collection_bytes_max,
+            stale=self._host.stale_reads,
+            parent=parent,
         )
+        if (birth := self.partition.lineage.birth) is not None:
+            self.keys = birth.keys
         self._host.changed(self)
+        if self.partition.split is not None:
+            self._host.sealed(self)
 
     @property
     def next_position(self) -> int:
@@ -242,7 +259,10 @@ class HostedReplica:
         else:
             self.answers.leave_up_to(entries[-1].position)
             has_readers = bool(self.partition.readers.fills)
-            self._host.apply_later(self, soon=self.replica.role == "leader" and (has_readers or not self.serving))
+            soon = self.replica.role == "leader" and (has_readers or not self.serving)
+            if self.partition.observers and not soon:  # its children are prepared
+                soon = any(is_seal(entry.payload) for entry in entries)
+            self._host.apply_later(self, soon=soon)
 
     def _write_to_store(self, entries: Sequence[Entry]) -> None:
         apply_entries(self.partition, entries, self._host.space, leads=self.replica.role == "leader")
@@ -266,6 +286,8 @@ class HostedReplica:
         self.steps += 1
         self.answers.leave_up_to(position)
         self.perform(self.replica.applied_to(position))
+        if self.partition.split is not None:
+            self._host.sealed(self)
         self._propose_schema()
         if self.partition.readers.fills and self.replica.role == "leader":
             self._host.changed(self)
@@ -295,3 +317,8 @@ class HostedReplica:
     def serving(self) -> bool:
         """Whether this replica leads, may write and knows its schema."""
         return self.replica.may_write() and self.partition.schema is not None
+
+    @property
+    def owns_keys(self) -> bool:
+        """Whether this replica serves, and its partition is neither sealed nor being sealed."""
+        return self.serving and self.held is None and self.partition.split is None

@@ -91,7 +91,9 @@ class MembershipDriver:
         replica, now = hosted.replica, self._host.clock.boottime()
         if self._settled.get(hosted.partition_id) == (record.version, replica.membership.version):
             return True
-        if not replica.may_change():
+        # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
+        splits = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
+        if splits or not replica.may_change():
             return False
         step = next_step(
             record,

@@ -52,7 +52,7 @@ def is_settled(record: Partition, membership: Membership) -> bool:
 def next_step(record: Partition, membership: Membership, progress: CatchUpStatus) -> Step | None:
     """One step from a committed membership that is not joint; None: nothing to do, or something to wait for."""
     wanted = {place.replica: place for place in record.wanted_voters}
-    if record.state is not PartitionState.ACTIVE or not wanted:
+    if record.state is PartitionState.DROPPED or not wanted:
         return None
     if unwanted := [learner for learner in membership.learners if learner not in wanted]:
         return RemoveLearner(unwanted[0])

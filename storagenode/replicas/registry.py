@@ -53,6 +53,18 @@ class _Origin:
     log_only: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class ChildLog:
+    """The beginning of a child's log: it continues its parent's after the entry at `position`, of `epoch`."""
+
+    partition: int
+    replica: int
+    position: int
+    epoch: int
+    hard_state: HardState
+    membership: Membership
+
+
 class Replicas:
     """All replicas on one node, by partition."""
 
@@ -136,6 +148,7 @@ class Replicas:
         place = self._place(partition)
         hosted = self._hosted.get(partition.id)
         if hosted is not None:
+            hosted.keys = partition.keys
             hosted.learn(partition.table, {member.replica: member.node for member in partition.replicas})
             if (table := topology.table(partition.table)) is not None:
                 hosted.want_schema(table)
@@ -144,9 +157,25 @@ class Replicas:
         if hosted is not None and _is_to_go(hosted, partition, place):
             self._changing[partition.id] = hosted.replica.replica
             self._host.start_work(self._drop(hosted))
-        elif hosted is None and place is not None and partition.state is PartitionState.ACTIVE:
+        elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
             self._host.start_work(self._open(partition, place, topology))
+
+    def follow_again(self, partitions: Iterable[int]) -> None:
+        """As `follow`, with the newest records of these partitions."""
+        for latest in filter(None, map(self._topology.partition, partitions)):
+            self.follow(latest, self._topology)
+
+    def _is_to_open(self, partition: Partition, place: ReplicaPlace) -> bool:
+        """A child's founder is left to the parent's replica here, unless that replica will never open it."""
+        if partition.state is PartitionState.DROPPED:
+            return False
+        if not partition.parent or place.replica not in partition.founders:
+            return True
+        if (parent := self._hosted.get(partition.parent)) is None:
+            return partition.parent not in self._changing
+        seal = parent.partition.lineage.seal
+        return parent.replica.log_only or (seal is not None and seal.founder(parent.replica.replica) is None)
 
     def _place(self, partition: Partition) -> ReplicaPlace | None:
         """The replica that this node should hold: the newest, if there are several."""
@@ -162,10 +191,39 @@ class Replicas:
         """An open or drop has finished. Check the catalog again for newer orders."""
         del self._changing[partition_id]
         if (latest := self._topology.partition(partition_id)) is not None:
-            self.follow(latest, self._topology)
+            self.follow_again((partition_id, *latest.children))
+
+    async def open_child(self, child: ChildLog) -> None:
+        """Open a child of a sealed replica, without a state. Does nothing if the disk is full or it is there."""
+        partition, log = child.partition, self._host.log
+        if partition in self._hosted or partition in self._changing:
+            return
+        self._changing[partition] = child.replica
+        if (store := await self._opened(partition, child.replica)) is not None:
+            log.open_partition(partition, child.replica)
+            log.append_hard_state(partition, child.hard_state)
+            log.restart_partition(partition, child.epoch, child.position)
+            log.append_membership(partition, child.position, child.membership.encode())
+            await self._flushed(store)
+            summary = LogSummary(child.position, ((child.epoch, child.position),), child.position + 1)
+            origin = _Origin(child.membership, child.hard_state, summary, is_new=True)
+            hosted = self._add(partition, child.replica, self._topology.partition(partition), origin, store)
+            self._peers.opened(hosted)
+            self._host.role_changed(hosted)
+        self._changed(partition)
+
+    async def _flushed(self, store: Store) -> None:
+        """Wait for the records of a new replica. If the node stops first, close its store."""
+        durable = asyncio.Event()
+        self._host.flusher.after_flush(durable.set)
+        try:
+            await durable.wait()
+        except asyncio.CancelledError:
+            store.close()
+            raise
 
     async def _open(self, partition: Partition, place: ReplicaPlace, topology: Topology) -> None:
-        founds = place.replica in partition.founders
+        founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
         membership = _founders(partition) if founds else UNKNOWN
         store = MemoryStore() if place.log_only else await self._opened(partition.id, place.replica)
         if store is None:
@@ -176,9 +234,7 @@ class Replicas:
         log.open_partition(partition.id, place.replica)
         if founds:
             log.append_membership(partition.id, 0, membership.encode())
-        durable = asyncio.Event()
-        self._host.flusher.after_flush(durable.set)
-        await durable.wait()
+        await self._flushed(store)
         origin = _Origin(membership, HardState(0, 0), LogSummary(), is_new=True, log_only=place.log_only)
         hosted = self._add(partition.id, place.replica, partition, origin, store)
         if (table := topology.table(partition.table)) is not None:
@@ -218,6 +274,7 @@ class Replicas:
     async def _drop(self, hosted: HostedReplica) -> None:
         # Persist the order first. Otherwise, after a crash, the older catalog would reopen the replica.
         await self.before_drop()
+        await self._drop_unlisted_children(hosted)
         del self._hosted[hosted.partition_id]
         hosted.drop()
         self._host.log.drop_partition(hosted.partition_id, hosted.replica.replica)
@@ -234,6 +291,19 @@ class Replicas:
         await durable.wait()
         self._host.role_changed(hosted)
         self._changed(hosted.partition_id)
+
+    async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
+        """If a table is deleted before auto-admin hears of a split, no order will ever name the children."""
+        record = self._topology.partition(parent.partition_id)
+        if record is None or record.state is not PartitionState.DROPPED or record.children:
+            return
+        split = parent.partition.split or record.split
+        for partition in () if split is None else split.children:
+            while partition in self._changing:
+                await self._host.sleep(RETRY_SECONDS)
+            if (child := self._hosted.get(partition)) is not None:
+                self._changing[partition] = child.replica.replica
+                await self._drop(child)
 
     def _add(
         self, partition_id: int, replica_id: int, partition: Partition | None, origin: _Origin, store: Store
@@ -258,6 +328,8 @@ class Replicas:
             nodes.setdefault(member.replica, member.node)
         table_id = 0 if partition is None else partition.table
         hosted = HostedReplica(self._host, partition_id, table_id, replica, store, nodes)
+        if partition is not None:
+            hosted.keys = partition.keys
         self._hosted[partition_id] = hosted
         self._host.watch(hosted)
         return hosted

@@ -12,14 +12,15 @@ from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.serving.reads import READS, ReadHandler
-from trizone.storagenode.serving.refusals import found_damaged, mismatch, refuse_damaged
+from trizone.storagenode.serving.refusals import found_damaged, mismatch, refuse_again, refuse_damaged
 from trizone.storagenode.serving.separate_writes import SeparateWrites
-from trizone.storagenode.serving.writes import WriteHandler
+from trizone.storagenode.serving.writes import WAITING_MAX, WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.tasks import Tasks
 
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
+_NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)
 _NO_SUCH_PARTITION = common_pb2.Refusal(reason=common_pb2.Refusal.NO_SUCH_PARTITION)
 
 
@@ -29,12 +30,14 @@ class Dispatcher:
     def __init__(
         self,
         find: Callable[[int], HostedReplica | None],
+        expects: Callable[[int], bool],
         reads: ReadHandler,
         writes: WriteHandler,
         space: DiskSpace,
         tasks: Tasks,
     ) -> None:
-        """`find(partition)` returns this node's replica of the partition."""
+        """`find(partition)` returns this node's replica, and `expects` whether one is about to open."""
+        self._expects = expects
         self._find = find
         self._reads = reads
         self._writes = writes
@@ -51,7 +54,7 @@ class Dispatcher:
             calls += responder.count or 1
             hosted = find(request.partition)
             if hosted is None:
-                responder.refuse(_NO_SUCH_PARTITION)
+                responder.refuse(_NOT_READY if self._expects(request.partition) else _NO_SUCH_PARTITION)
             elif self.handle(hosted, request, responder):
                 gathered[hosted] = None
         for hosted in gathered:
@@ -64,7 +67,12 @@ class Dispatcher:
         reads = kind in READS
         if reads:
             hosted.applying.flush()
-        if self._space.short and hosted.out_of_space and hosted.replica.leader not in (0, hosted.replica.replica):
+        if hosted.held is not None:
+            if len(hosted.held) < WAITING_MAX:
+                hosted.held.append(partial(refuse_again, hosted, request, responder))
+            else:
+                refuse_again(hosted, request, responder)
+        elif self._space.short and hosted.out_of_space and hosted.replica.leader not in (0, hosted.replica.replica):
             responder.refuse(hosted.not_serving())  # this follower falls behind without bound
         elif refusal := mismatch(hosted, request):
             responder.refuse(refusal)

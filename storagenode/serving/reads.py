@@ -13,7 +13,7 @@ from trizone.storagenode.followers.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.read_pacing import ReadPace
-from trizone.storagenode.serving.refusals import found_damaged
+from trizone.storagenode.serving.refusals import found_damaged, refuse_again
 from trizone.storagenode.state import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.storage.store import StoreBroken
@@ -50,7 +50,7 @@ class ReadHandler:
         elif kind == "transact_get":
             self._transact_get(hosted, request.transact_get, responder)
         elif kind == "query":
-            self._query(hosted, request.query, request.deadline_ms, responder)
+            self._query(hosted, request, responder)
         elif kind == "read_stream":
             self._read_stream(hosted, request, responder)
         elif kind in REGION_KINDS:
@@ -77,12 +77,15 @@ class ReadHandler:
         hosted.usage.read_in_transaction(reply)
         responder.transact_get(reply)
 
-    def _query(self, hosted: HostedReplica, query: storage_pb2.Query, deadline_ms: int, responder: Responder) -> None:
-        page = PartitionPage()
+    def _query(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+        query, page = request.query, PartitionPage()
 
         def query_slice() -> bool:
             if (query.consistent or query.from_leader) and not hosted.may_read():
                 responder.refuse(hosted.not_serving())
+                return True
+            if hosted.partition.split is not None:
+                refuse_again(hosted, request, responder)
                 return True
             if not hosted.partition.query_slice(query, page):
                 return False
@@ -92,7 +95,7 @@ class ReadHandler:
             responder.query(reply, page.rows)
             return True
 
-        self._in_slices(hosted, query_slice, deadline_ms, responder)
+        self._in_slices(hosted, query_slice, request.deadline_ms, responder)
 
     def _read_stream(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
         wanted = request.read_stream

@@ -7,6 +7,7 @@ from trizone.dynamo.errors import internal
 from trizone.storagenode.replicas.damage import BEYOND_REPAIR
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
+from trizone.storagenode.state.addressing import range_refusal
 from trizone.storagenode.state.decisions import failure
 from trizone.storagenode.storage.store import StoreBroken
 
@@ -14,9 +15,12 @@ Refusal = common_pb2.Refusal
 
 
 def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.Refusal | None:
-    """The refusal of a request that was planned for another table, epoch or schema."""
+    """The refusal of a request that was planned for another table, range, epoch or schema."""
     if request.table != hosted.table_id:
         return Refusal(reason=Refusal.NO_SUCH_PARTITION, detail="the partition is another table's")
+    if refusal := range_refusal(request, hosted.keys, hosted.partition.split):
+        refusal.leader_node = hosted.node_of(hosted.replica.leader)
+        return refusal
     if request.epoch and request.epoch != hosted.replica.epoch:
         return hosted.refusal(Refusal.STALE_EPOCH)
     schema = hosted.partition.schema
@@ -26,6 +30,11 @@ def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.
     if request.schema_version != schema.schema_version and not request.HasField("finish"):
         return hosted.refusal(Refusal.SCHEMA_CHANGED, schema.schema_version)
     return None
+
+
+def refuse_again(hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+    """Refuse a request that a seal has overtaken."""
+    responder.refuse(mismatch(hosted, request) or hosted.not_serving())
 
 
 def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import internal
@@ -28,7 +30,15 @@ _TRIMMED = "The operation was done before, and its answer is not kept any longer
 class WriteHandler:
     """The write path of all replicas of a node."""
 
-    def __init__(self, clock: Clock, tasks: Tasks, log: LogReader, pressure: Pressure) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        tasks: Tasks,
+        log: LogReader,
+        pressure: Pressure,
+        find: Callable[[int], HostedReplica | None],
+    ) -> None:
+        self._find = find
         self._clock = clock
         self._tasks = tasks
         self._log = log
@@ -73,9 +83,17 @@ class WriteHandler:
         return False
 
     async def _repeat(self, hosted: HostedReplica, position: int, operation_id: int, responder: Responder) -> None:
-        """Answer a retried write from its entry."""
+        """Answer a retried write from its entry, which is in an ancestor's log if it precedes a split."""
+        owner = hosted
+        while (birth := owner.partition.lineage.birth) is not None and position <= birth.position:
+            if (parent := self._find(birth.parent)) is None:
+                break
+            owner = parent
+        if owner.partition.applied.position < position:  # the ancestor lags here, so its entry may be another
+            responder.refuse(hosted.not_serving())
+            return
         try:
-            (entry, *_) = await self._log.read(hosted.partition_id, position, 1)
+            (entry, *_) = await self._log.read(owner.partition_id, position, 1)
         except (LogTrimmed, LogCorrupt):
             if hosted.dropped:
                 responder.refuse(hosted.not_serving())

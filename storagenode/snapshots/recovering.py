@@ -64,7 +64,8 @@ def restore_state(
             folder.remove(usable)
     if store.applied().position < first_position - 1:
         _log.error(
-            "partition %d has lost its state, and its log begins at %d: it waits for a snapshot from its leader",
+            "partition %d has lost its state, and its log begins at %d: it waits for a snapshot from its leader, "
+            "or after a split for its parent",
             found.partition,
             first_position,
         )

@@ -72,6 +72,11 @@ def encode_seal(command: SealCommand) -> bytes:
     return _PREFIX + msgspec.msgpack.encode(command)
 
 
+def is_seal(payload: bytes) -> bool:
+    """Whether this is the payload of a SEAL entry."""
+    return payload.startswith(_PREFIX)
+
+
 def decode_seal(payload: bytes) -> SealCommand:
     """Decode the payload of a SEAL entry."""
     return msgspec.msgpack.decode(payload[len(_PREFIX) :], type=SealCommand)

@@ -71,7 +71,8 @@ class PartitionMachine:
         self._stale = stale or StaleReads()
         self._stale.forget(store)
         self.items = items = Items(store, item_collection_bytes_max)
-        self.deduplication = known = Deduplication(store, items.in_flight, parent and parent.deduplication)
+        known = Deduplication(store, items.in_flight, None if parent is None else parent.deduplication)
+        self.deduplication: Deduplication = known
         self._transactions = Transactions(store, items, known.proposed)
         self._multi_writes = MultiWrites(items, self._transactions.tokens, known)
         self._last_delete = last_delete(store)

@@ -100,6 +100,10 @@ class Environment:
         self._copies = [*(each for each in self._copies if not each.closed), copy]
         return copy
 
+    def renamed(self, file: str) -> None:
+        """The environment's file has a new path. The old one may soon belong to another store."""
+        self._room.path = file
+
     def sync(self) -> None:
         """Make everything durable."""
         with _lmdb_errors(), self._syncing:

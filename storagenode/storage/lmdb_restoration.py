@@ -28,13 +28,13 @@ class LmdbRestoration:
         disk: Disk,
         folder: str,
         open_store: Callable[[str, bool], LmdbStore],
-        take_over: Callable[[Store, LmdbStore], None],
+        path: str,
     ) -> None:
+        """`folder` is the replica's. The new file is built at `path`, on the same file system."""
         self._disk = disk
         self._folder = folder
-        self._path = f"{folder}/{RESTORED_FILE}"
+        self._path = path
         self._open_store = open_store
-        self._take_over = take_over
         self._store: LmdbStore | None = None
         self._remove()
         self._file: File | None = disk.open(self._path, create=True)
@@ -64,17 +64,23 @@ class LmdbRestoration:
 
     def place(self, into: Store) -> None:
         """Replace the environment's file."""
+        self.swap(into)
+        self.discard()
+
+    def swap(self, into: Store) -> None:
+        """Replace the environment's file. The old one stays open, and takes its space, until `discard`."""
         assert self._store is not None, "opened first"
-        self._disk.rename(self._path, f"{self._folder}/{DATA_FILE}")
-        self._take_over(into, self._store)
-        self._store = None
-        self._remove()
+        assert isinstance(into, LmdbStore)
+        file = f"{self._folder}/{DATA_FILE}"
+        self._disk.rename(self._path, file)
+        into.swap(self._store, file)
 
     def discard(self) -> None:
         """Discard the unfinished store."""
         self._close_file()
         if self._store is not None:
             self._store.close()
+            self._store = None
         self._remove()
 
     def _close_file(self) -> None:

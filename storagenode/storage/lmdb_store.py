@@ -170,10 +170,12 @@ class LmdbStore:
         """A copy under a read transaction that ends with it: until then the file may grow."""
         return self._environment.copy(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
-    def take_over(self, other: LmdbStore) -> None:
-        """Adopt the other store's environment. The other store must not be used again."""
-        self.close()
-        self._environment, self._applied, self._sum = other._environment, other._applied, other._sum
+    def swap(self, other: LmdbStore, file: str) -> None:
+        """Exchange contents with `other`, whose file was renamed to `file`. The other store may then only be closed."""
+        self._end_walk()
+        self._environment, other._environment = other._environment, self._environment
+        self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
+        self._environment.renamed(file)
 
     def close(self) -> None:
         """Close without syncing. Copies end; a sync or a slice of a walk under way is waited for."""

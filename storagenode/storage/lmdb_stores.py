@@ -7,9 +7,8 @@ from collections.abc import Callable
 from trizone.cluster.disk import Disk
 from trizone.cluster.lmdb_lock import allocate_lock_file
 from trizone.storagenode.storage.errors import is_out_of_space
-from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.store import Store
 from trizone.storagenode.storage.trash import Trash
 
 
@@ -20,6 +19,7 @@ class LmdbStores:
         """`disk` must be the real one (`cluster.local_disk`), since LMDB bypasses it. `wall`: the wall clock."""
         self._disk = disk
         self._directory = directory
+        self._staging = f"{directory}.staged"
         self._trash = Trash(disk, trash, wall)
 
     def open(self, partition: int, replica: int) -> LmdbStore:
@@ -57,11 +57,24 @@ class LmdbStores:
         path = self._path(partition, replica)
         if not self._disk.exists(path):
             self._disk.make_directory(path)
+        return self._restoration(partition, replica, f"{path}/{RESTORED_FILE}")
+
+    def stage(self, partition: int, replica: int) -> LmdbRestoration:
+        """Start a store outside the replica's folder."""
+        self._disk.make_directory(self._staging)
+        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
+
+    def clear_staged(self) -> None:
+        """Delete the staged stores that an earlier process left."""
+        if self._disk.exists(self._staging):
+            self._disk.remove_tree(self._staging)
+
+    def _restoration(self, partition: int, replica: int, path: str) -> LmdbRestoration:
         return LmdbRestoration(
             self._disk,
-            path,
+            self._path(partition, replica),
             lambda file, copied: _open_file(self._disk, file, partition, replica, copied=copied),
-            _take_over,
+            path,
         )
 
     def retire(self, partition: int, replica: int) -> None:
@@ -100,8 +113,3 @@ class LmdbStores:
 def _open_file(disk: Disk, path: str, partition: int, replica: int, *, copied: bool) -> LmdbStore:
     allocate_lock_file(disk, path, is_file=True)
     return LmdbStore(path, partition, replica, copied=copied, is_file=True)
-
-
-def _take_over(store: Store, other: LmdbStore) -> None:
-    assert isinstance(store, LmdbStore)
-    store.take_over(other)

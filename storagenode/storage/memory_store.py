@@ -233,6 +233,8 @@ class MemoryRestoration:
         assert isinstance(into, MemoryStore)
         into.take_over(self._store)
 
+    swap = place
+
     def discard(self) -> None:
         """Nothing to do."""
 
@@ -260,6 +262,11 @@ class MemoryStores:
     def restore(self, partition: int, replica: int) -> MemoryRestoration:  # noqa: ARG002
         """Start restoring a store from a copy."""
         return MemoryRestoration()
+
+    stage = restore
+
+    def clear_staged(self) -> None:
+        """Nothing outlives a process."""
 
     def retire(self, partition: int, replica: int) -> None:
         """Put a store away that was dropped by order."""

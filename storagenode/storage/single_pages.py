@@ -36,8 +36,8 @@ class RoomAhead:
     """Preallocates empty pages after the last one that an LMDB environment uses."""
 
     def __init__(self, path: str) -> None:
-        """`path`: the environment's file. It may be renamed later."""
-        self._path = path
+        """`path`: the environment's file."""
+        self.path = path
         self._file: File | None = None
         self._end = 0
 
@@ -46,10 +46,10 @@ class RoomAhead:
         if used < ROOM_BYTES // 2 or used + ROOM_BYTES // 2 <= self._end:
             return
         with suppress(OSError):  # a full disk, which LMDB will report itself
-            if LocalDisk().free(os.path.dirname(self._path)) < FREE_BYTES_MIN:
+            if LocalDisk().free(os.path.dirname(self.path)) < FREE_BYTES_MIN:
                 return
             if self._file is None:
-                self._file = LocalDisk().open(self._path)
+                self._file = LocalDisk().open(self.path)
             for offset in range(max(used, self._end), used + ROOM_BYTES, mmap.PAGESIZE):
                 self._file.write_at(offset, _NOTHING)
                 self._end = offset + mmap.PAGESIZE

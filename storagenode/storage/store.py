@@ -158,6 +158,10 @@ class Restoration(Protocol):
         """
         ...
 
+    def swap(self, into: Store) -> None:
+        """As `place`, but the previous contents are freed only by `discard`, which may run in another thread."""
+        ...
+
     def discard(self) -> None:
         """Give up; the replica's present store stays as it is."""
         ...
@@ -180,6 +184,14 @@ class Stores(Protocol):
 
     def restore(self, partition: int, replica: int) -> Restoration:
         """Begin to make a replica's store from a copy."""
+        ...
+
+    def stage(self, partition: int, replica: int) -> Restoration:
+        """As `restore`, for a replica that need not exist yet. It may run beside a restoration of the same replica."""
+        ...
+
+    def clear_staged(self) -> None:
+        """Delete the staged stores that an earlier process left."""
         ...
 
     def retire(self, partition: int, replica: int) -> None:

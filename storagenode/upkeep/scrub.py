@@ -216,7 +216,7 @@ class Scrub:
         questions: dict[int, replication_pb2.SumsRequest] = {}
         own: dict[int, dict[int, int]] = {}
         for hosted in self._host.hosted_all():
-            if not hosted.serving or hosted.damage.reason:
+            if not hosted.owns_keys or hosted.damage.reason:  # sealed replicas release their rows at different times
                 continue
             known = hosted.partition.row_sums.known()
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):

@@ -106,7 +106,7 @@ class Settling:
             is_ledger = hosted.partition.schema is not None and hosted.partition.schema.internal == ledger.PURPOSE
             if not (is_ledger or hosted.partition.marks or partition in self._seen):
                 continue
-            if not hosted.serving:
+            if not hosted.owns_keys:
                 self._walks.pop(partition, None)
                 self._seen.pop(partition, None)
                 continue
@@ -168,7 +168,7 @@ class Settling:
             rows = self._next_expired(hosted) if sum(forgotten) >= BACKLOG_ROWS and self._leads(hosted) else []
 
     def _leads(self, hosted: HostedReplica) -> bool:
-        return hosted in self._host.hosted_all() and hosted.serving
+        return hosted in self._host.hosted_all() and hosted.owns_keys
 
     def _next_expired(self, hosted: HostedReplica) -> list[Row]:
         """The expired rows in the walk's next slice."""

@@ -60,7 +60,7 @@ class TimeToLive:
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
             for hosted in replicas:
-                if hosted.partition.expiry is not None and hosted.serving:
+                if hosted.partition.expiry is not None and hosted.owns_keys:
                     await self.sweep(hosted)
                     await self._host.breathe()
 
@@ -75,10 +75,10 @@ class TimeToLive:
     async def _make_whole(self, hosted: HostedReplica) -> None:
         for _ in range(STEPS_MAX):
             expiry = hosted.partition.expiry
-            if expiry is None or expiry.is_whole or not hosted.serving:
+            if expiry is None or expiry.is_whole or not hosted.owns_keys:
                 return
             position = hosted.propose(expiry.next_step(hosted.store))
-            while hosted.serving and hosted.partition.applied.position < position:
+            while hosted.owns_keys and hosted.partition.applied.position < position:
                 await self._host.sleep(STEP_WAIT_SECONDS)
                 hosted.applying.flush()
 
@@ -88,7 +88,7 @@ class TimeToLive:
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
             expiry = hosted.partition.expiry
-            if expiry is None or not hosted.serving:
+            if expiry is None or not hosted.owns_keys:
                 return
             rows = expiry.due(hosted.store, now, after, BATCH_ROWS)
             if not rows:

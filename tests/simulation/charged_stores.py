@@ -62,3 +62,6 @@ class ChargedStores(LmdbStores):
 
     def restore(self, partition, replica):
         return ChargedRestoration(self.open(partition, replica))
+
+    def stage(self, _partition, _replica):
+        return MemoryRestoration()

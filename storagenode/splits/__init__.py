@@ -1,0 +1,1 @@
+"""Splits a partition while it serves. docs/internals/splits.md describes the protocol."""

@@ -1,0 +1,123 @@
+"""Opens the children of a sealed replica, and gives them their first state."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from typing import Final, NamedTuple
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.key_range import KeyRange, Split
+from trizone.cluster.topology import PartitionState, Topology
+from trizone.replication.effects import HardState
+from trizone.replication.membership import Member, Membership
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.registry import FIRST_VERSION, ChildLog, Replicas
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
+from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
+from trizone.storagenode.storage import layout
+
+INHERITED: Final = frozenset(layout.VERSIONS) - {layout.CHANGE}
+"""The kinds of rows that children inherit."""
+
+
+class SplitPlan(NamedTuple):
+    """What one node copies: the halves of `keys`, for the children's `replicas` on it."""
+
+    split: Split
+    keys: KeyRange
+    replicas: tuple[int, int]
+
+
+def plan_of(seal: SealCommand, replica: int) -> SplitPlan | None:
+    """The plan of this replica of a sealed partition. None if it did not vote at the time of the seal."""
+    founder = seal.founder(replica)
+    return None if founder is None else SplitPlan(seal.split, seal.keys, founder.children)
+
+
+def awaits_first_state(child: HostedReplica, seal: SealCommand) -> bool:
+    """Whether the child has no state, and the state at the seal would continue its log."""
+    replica = child.replica
+    at_seal = replica.wanted_snapshot == seal.position == replica.first_position - 1
+    return at_seal and replica.lacks_state and not child.damage.reason
+
+
+class Children:
+    """Acts on the children of any sealed replica of a node."""
+
+    def __init__(self, replicas: Replicas, copies: LiveCopies, topology: Callable[[], Topology], clock: Clock) -> None:
+        self._replicas = replicas
+        self._copies = copies
+        self._topology = topology
+        self._clock = clock
+
+    def copy(self, parent: HostedReplica, plan: SplitPlan) -> AbstractAsyncContextManager[LiveCopy]:
+        """A live copy of both halves."""
+        halves = zip(plan.split.children, plan.replicas, plan.keys.cut(plan.split.cut), strict=True)
+        return self._copies.open(parent, [Destination(*half) for half in halves], INHERITED)
+
+    def hosted(self, parent: HostedReplica, seal: SealCommand) -> list[HostedReplica]:
+        """The open replicas that descend from this replica."""
+        founder = seal.founder(parent.replica.replica)
+        found = filter(None, map(self._replicas.get, seal.split.children))
+        return [child for child in found if founder is not None and child.replica.replica in founder.children]
+
+    def unopened(self, parent: HostedReplica, seal: SealCommand) -> list[ChildLog]:
+        """The children that this replica has yet to open."""
+        founder, leader = seal.founder(parent.replica.replica), seal.founder(seal.leader)
+        if founder is None or leader is None:
+            return []
+        return [
+            ChildLog(
+                child,
+                founder.children[side],
+                seal.position,
+                seal.epoch,
+                HardState(seal.epoch + 1, leader.children[side]),
+                _membership(seal, side),
+            )
+            for side, child in enumerate(seal.split.children)
+            if self._replicas.get(child) is None and self._is_wanted(parent, child, founder.children[side])
+        ]
+
+    def _is_wanted(self, parent: HostedReplica, child: int, replica: int) -> bool:
+        """A dropped replica has forgotten its votes and must never open again. Its order was saved before the drop."""
+        topology = self._topology()
+        if (record := topology.partition(child)) is not None:
+            return record.state is not PartitionState.DROPPED and record.replica(replica) is not None
+        record = topology.partition(parent.partition_id)
+        return record is None or record.state is PartitionState.ACTIVE
+
+    async def open(self, parent: HostedReplica, seal: SealCommand) -> None:
+        """Open the missing children without a state. They vote and log from then on."""
+        await asyncio.gather(*map(self._replicas.open_child, self.unopened(parent, seal)))
+        for child in self.hosted(parent, seal):
+            if not child.table_id:  # the catalog does not list it yet
+                child.learn(parent.table_id, {})
+                child.wanted_schema = parent.wanted_schema
+        if seal.founder(parent.replica.replica) is None:
+            self._replicas.follow_again(seal.split.children)
+
+    def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:
+        """Make the halves of a complete copy the states of the children that await one. Raises StoreError."""
+        copy.check()
+        copy.rows.verify()
+        copy.detach()
+        for child in self.hosted(parent, seal):
+            if not awaits_first_state(child, seal):
+                continue
+            side = seal.split.children.index(child.partition_id)
+            restoration, store = copy.staged[side]
+            birth = Birth(parent.partition_id, seal.position, seal.wall_ms, seal.keys.cut(seal.split.cut)[side])
+            store.write(birth_batch(store, birth, seal.epoch, parent.partition.applied.stamp))
+            restoration.place(child.store)
+            child.state_restored(parent.partition)
+            # Leadership ends with the process, so no earlier run can have led the child's first epoch.
+            if parent.replica.role == "leader" and parent.replica.epoch == seal.epoch:
+                child.perform(child.replica.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
+
+
+def _membership(seal: SealCommand, side: int) -> Membership:
+    members = tuple(Member(each.children[side], each.node, each.log_only) for each in seal.founders)
+    return Membership(tuple(member.replica for member in members), FIRST_VERSION, members)

@@ -1,0 +1,186 @@
+"""A leader's part in a split: choose the cut, wait for the members' copies, seal, and report when the parent may go."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Final
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.convert import split_to_wire
+from trizone.cluster.key_range import Split
+from trizone.cluster.topology import PartitionState, Topology
+from trizone.cluster.wire.node_pb2 import SplitReport
+from trizone.cluster.wire.replication_pb2 import SplitReply
+from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.keys import HASH_SIZE
+from trizone.replication.quorum import is_majority
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.splits.children import SplitPlan
+from trizone.storagenode.splits.cuts import CutSearch
+from trizone.storagenode.splits.live_copy import is_intact
+from trizone.storagenode.splits.members import MemberCalls
+from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.state.lineage import Founder, SealCommand, encode_seal
+from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.tasks import Tasks
+
+POLL_SECONDS: Final = 0.05
+WAIT_SECONDS: Final = 0.5
+"""The polling interval while a split is blocked, and after the seal."""
+SEARCH_PAUSE_SECONDS: Final = 0.002
+
+OUTSIDE: Final = "The cut is not inside the partition's key range."
+ONE_COLLECTION: Final = "An item collection cannot be divided in a table with local secondary indexes."
+TOO_FEW_ITEMS: Final = "The partition holds part of one item collection, and fewer than two items."
+MEMBERS_CHANGE: Final = "The partition's replicas are being moved."
+NO_MAJORITY: Final = "Too few of the partition's replicas are available."
+
+
+class Coordinator:
+    """Runs one task per leader whose partition has an order to split or is sealed."""
+
+    def __init__(
+        self,
+        members: MemberCalls,
+        sealing: Sealing,
+        topology: Callable[[], Topology],
+        clock: Clock,
+        tasks: Tasks,
+        retry_seconds: float,
+    ) -> None:
+        """`retry_seconds`: how long retried writes are answered from a parent's log."""
+        self._members = members
+        self._sealing = sealing
+        self._topology = topology
+        self._clock = clock
+        self._tasks = tasks
+        self._retry_seconds = retry_seconds
+        self._running: set[HostedReplica] = set()
+
+    def consider(self, hosted: HostedReplica) -> None:
+        """The replica's role, state or catalog record has changed."""
+        if hosted not in self._running and self._has_work(hosted):
+            self._running.add(hosted)
+            self._tasks.start(self._run(hosted))
+
+    def _has_work(self, hosted: HostedReplica) -> bool:
+        return hosted.replica.role == "leader" and (hosted.partition.split or self._order(hosted)) is not None
+
+    def _order(self, hosted: HostedReplica) -> Split | None:
+        record = self._topology().partition(hosted.partition_id)
+        return record.split if record is not None and record.state is PartitionState.ACTIVE else None
+
+    def _is_due(self, hosted: HostedReplica, order: Split) -> bool:
+        return hosted.owns_keys and is_intact(hosted) and self._order(hosted) == order
+
+    async def _run(self, hosted: HostedReplica) -> None:
+        while self._has_work(hosted):
+            if hosted.partition.split is not None:
+                await self._retire(hosted)
+            elif (order := self._order(hosted)) is not None and self._is_due(hosted, order):
+                await self._carry_out(hosted, order)
+            _report(hosted, None)
+            await asyncio.sleep(POLL_SECONDS)
+        self._running.remove(hosted)
+
+    # --- before the seal ---
+
+    async def _carry_out(self, hosted: HostedReplica, order: Split) -> None:
+        assert hosted.partition.schema is not None
+        divisible = not hosted.partition.schema.local_indexes
+        cut = order.cut or await self._choose_cut(hosted, order, inside_collections=divisible)
+        if cut is None:
+            reason = TOO_FEW_ITEMS if divisible else ONE_COLLECTION
+        elif not hosted.keys.can_cut(cut):
+            reason = OUTSIDE
+        elif len(cut) > HASH_SIZE and not divisible:
+            reason = ONE_COLLECTION
+        else:
+            await self._prepare(hosted, order, replace(order, cut=cut))
+            return
+        while self._is_due(hosted, order):
+            _report(hosted, SplitReport(split=split_to_wire(order), obstacle=reason, impossible=True))
+            await asyncio.sleep(WAIT_SECONDS)
+
+    async def _choose_cut(self, hosted: HostedReplica, order: Split, *, inside_collections: bool) -> bytes | None:
+        """None if there is no cut, or the order is no longer due."""
+        plan = self._members.local.plan(hosted)
+        if plan is not None and plan.split.children == order.children:
+            return plan.split.cut  # of the previous leader, so the members keep their copies
+        hosted.applying.flush()
+        search = CutSearch(hosted.store, hosted.keys, inside_collections=inside_collections)
+        try:
+            while self._is_due(hosted, order):
+                if search.step():
+                    return search.cut
+                await asyncio.sleep(SEARCH_PAUSE_SECONDS)
+        except (CorruptItem, StoreBroken) as error:
+            hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+        return None
+
+    async def _prepare(self, hosted: HostedReplica, order: Split, split: Split) -> None:
+        """No member starts to copy before a poll has found no obstacle."""
+        copying = False
+        while self._is_due(hosted, order):
+            founders = _founders(hosted, split)
+            plans = {each.replica: SplitPlan(split, hosted.keys, each.children) for each in founders if copying}
+            replies = await self._members.poll(hosted, plans)
+            if not self._is_due(hosted, order) or founders != _founders(hosted, split):
+                continue
+            present = {voter: reply for voter, reply in replies.items() if reply.state != SplitReply.ABSENT}
+            obstacle = self._obstacle(hosted, present)
+            if not obstacle and all(reply.state == SplitReply.READY for reply in present.values()):
+                replica, wall_ms = hosted.replica, int(self._clock.wall() * 1000)
+                seal = SealCommand(
+                    split, hosted.keys, founders, replica.replica, hosted.next_position, replica.epoch, wall_ms
+                )
+                await self._sealing.seal(hosted, seal)
+                return
+            done = min((reply.copied_bytes for reply in present.values()), default=0)
+            total = max(done, hosted.store.space().live)
+            _report(hosted, SplitReport(split=split_to_wire(split), done=done, total=total, obstacle=obstacle))
+            copying = not obstacle
+            await asyncio.sleep(POLL_SECONDS if copying else WAIT_SECONDS)
+
+    def _obstacle(self, hosted: HostedReplica, present: Mapping[int, SplitReply]) -> str:
+        for voter, reply in present.items():
+            if reply.state == SplitReply.BLOCKED:
+                place = self._topology().nodes.get(hosted.node_of(voter))
+                return f"Node {hosted.node_of(voter) if place is None else place.name} {reply.obstacle}."
+        replica = hosted.replica
+        if replica.membership.learners or not replica.may_change() or replica.replica not in replica.membership.voters:
+            return MEMBERS_CHANGE
+        return "" if is_majority(replica.membership, present) else NO_MAJORITY
+
+    # --- after the seal ---
+
+    async def _retire(self, hosted: HostedReplica) -> None:
+        """Poll until all members have released the children's rows, and report when nothing needs the partition."""
+        retries_end, released_by = self._clock.boottime() + self._retry_seconds, None
+        while hosted.replica.role == "leader" and (seal := hosted.partition.lineage.seal) is not None:
+            if released_by != (membership := hosted.replica.membership):
+                states = {reply.state for reply in (await self._members.poll(hosted, {})).values()}
+                if states == {SplitReply.RELEASED}:
+                    released_by = membership
+                elif SplitReply.NEEDS_ENTRY in states and hosted.serving:
+                    hosted.propose(encode_seal(seal))
+            unused = self._clock.boottime() >= retries_end and hosted.partition.readers.drained
+            _report(hosted, SplitReport(retirable=unused and released_by == membership and hosted.serving))
+            await asyncio.sleep(WAIT_SECONDS)
+
+
+def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:
+    membership = hosted.replica.membership
+    return tuple(
+        Founder(voter, hosted.node_of(voter), membership.is_log_only(voter), split.replica_ids(number))
+        for number, voter in enumerate(membership.voters)
+    )
+
+
+def _report(hosted: HostedReplica, report: SplitReport | None) -> None:
+    """The next periodic report to auto-admin includes this."""
+    if report != hosted.split_report:
+        hosted.split_report = report
+        hosted.steps += 1

@@ -1,0 +1,144 @@
+"""Copies a replica's rows into staged stores while the replica keeps applying its log."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final, NamedTuple
+
+from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.key_range import KeyRange
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.pace import Pace
+from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
+from trizone.storagenode.storage.store import Restoration, Store, StoreError, Stores, WriteBatch
+
+SYNC_BYTES: Final = 8 << 20
+"""Bytes between two syncs. Many unsynced pages would delay the log's flushes."""
+STEP_COST_MIN: Final = STEP_BYTES // 2
+"""A step of small rows counts as this many bytes against the rate limit."""
+GROWTH_FACTOR: Final = 4
+"""For each byte that the replica grows, this many are copied outside the rate limit, so that the copy ends."""
+STEPS_AT_ONCE: Final = 8
+
+
+class Destination(NamedTuple):
+    """The replica that a staged store is for, and its range."""
+
+    partition: int
+    replica: int
+    keys: KeyRange
+
+
+class Staged(NamedTuple):
+    """A store, and the means to put it in place."""
+
+    restoration: Restoration
+    store: Store
+
+
+class SourceReplaced(StoreError):  # noqa: N818
+    """The replica was dropped or damaged, or got another state, during the copy."""
+
+
+def is_intact(hosted: HostedReplica) -> bool:
+    """Whether the replica has a state that may be copied."""
+    return not (hosted.dropped or hosted.replica.log_only or hosted.replica.lacks_state or hosted.damage.reason)
+
+
+class LiveCopy:
+    """One running copy. `staged` is in the order of its destinations."""
+
+    def __init__(
+        self, hosted: HostedReplica, staged: Sequence[Staged], rows: RangeCopy, executor: BlockingExecutor, pace: Pace
+    ) -> None:
+        self.staged = staged
+        self.rows = rows
+        self._hosted = hosted
+        self._machine = hosted.partition
+        self._executor = executor
+        self._pace = pace
+        self._failure: StoreError | None = None
+        self._first_size = hosted.store.applied().size
+        self._unpaced_bytes = self._synced_bytes = 0
+        self._machine.observers.append(self._mirror)
+
+    @property
+    def valid(self) -> bool:
+        """Whether the staged stores have every write of the replica."""
+        return self._failure is None and self._hosted.partition is self._machine and is_intact(self._hosted)
+
+    def check(self) -> None:
+        """Raise a StoreError unless the copy is valid."""
+        if not self.valid:
+            raise self._failure or SourceReplaced("the replica's state was replaced")
+
+    async def advance(self) -> None:
+        """Copy some rows, and wait for the rate limit. Raises StoreError."""
+        self.check()
+        rows = self.rows
+        cost = max(rows.step(), STEP_COST_MIN)
+        owed = GROWTH_FACTOR * (self._hosted.store.applied().size - self._first_size)
+        for _ in range(STEPS_AT_ONCE - 1):
+            if self._unpaced_bytes < owed:
+                self._unpaced_bytes += rows.step()
+        if rows.complete or rows.copied_bytes - self._synced_bytes >= SYNC_BYTES:
+            self._synced_bytes = rows.copied_bytes
+            for each in self.staged:
+                await self._executor.run(each.store.sync)
+        await asyncio.sleep(0 if rows.complete or self._unpaced_bytes < owed else self._pace.charge(cost))
+
+    def detach(self) -> None:
+        """Stop following the replica's writes."""
+        with suppress(ValueError):
+            self._machine.observers.remove(self._mirror)
+
+    def _mirror(self, batch: WriteBatch) -> None:
+        if self._failure is None:
+            try:
+                self.rows.mirror(batch)
+            except StoreError as error:
+                self._failure = error
+
+
+class LiveCopies:
+    """Starts the live copies of a node."""
+
+    def __init__(self, stores: Stores, executor: BlockingExecutor, pace: Pace) -> None:
+        self._stores = stores
+        self._executor = executor
+        self._pace = pace
+
+    @asynccontextmanager
+    async def open(
+        self, hosted: HostedReplica, destinations: Sequence[Destination], kinds: Iterable[bytes]
+    ) -> AsyncIterator[LiveCopy]:
+        """A copy whose stores are deleted at the end, unless they were put in place. Raises OSError, StoreError."""
+        restorations: list[Restoration] = []
+
+        def stage() -> list[Staged]:
+            restorations.extend(self._stores.stage(each.partition, each.replica) for each in destinations)
+            return [Staged(restoration, restoration.open_empty()) for restoration in restorations]
+
+        def discard() -> None:
+            with suppress(IndexError):
+                while True:
+                    with suppress(OSError):  # the next start deletes the files
+                        restorations.pop().discard()
+
+        try:
+            try:
+                staged = await self._executor.run(stage)
+                targets = [Target(each.store, to.keys) for each, to in zip(staged, destinations, strict=True)]
+                copy = LiveCopy(hosted, staged, RangeCopy(hosted.store, targets, kinds), self._executor, self._pace)
+                try:
+                    yield copy
+                finally:
+                    copy.detach()
+            except Exception:
+                await self._executor.run(discard)  # deleting gigabytes would block the event loop
+                raise
+            await self._executor.run(discard)
+        finally:
+            discard()  # after a cancellation

@@ -1,0 +1,63 @@
+"""A leader's calls to the members of a partition that splits."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Final
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.transport import Transport, TransportError
+from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
+from trizone.storagenode.identity import Identity
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.splits.children import SplitPlan
+from trizone.storagenode.splits.participants import METHOD, Participants
+
+CALL_SECONDS: Final = 2.0
+"""A member that answers neither a call nor a heartbeat within this time is absent."""
+
+
+class MemberCalls:
+    """Polls the voters that keep a state."""
+
+    def __init__(
+        self, identity: Identity, local: Participants, peers: Peers, transport: Transport, clock: Clock
+    ) -> None:
+        self.local = local
+        self._identity = identity
+        self._peers = peers
+        self._transport = transport
+        self._clock = clock
+
+    async def poll(self, hosted: HostedReplica, plans: Mapping[int, SplitPlan]) -> dict[int, SplitReply]:
+        """The replies by replica; those in `plans` are asked to prepare. The leader's own reply is current."""
+        own = hosted.replica.replica
+        others = [voter for voter in hosted.replica.heirs if voter != own]
+        replies = await asyncio.gather(*(self._call(self._request(hosted, each, plans.get(each))) for each in others))
+        local = self.local.answer(self._request(hosted, own, plans.get(own)))
+        return {own: local, **dict(zip(others, replies, strict=True))}
+
+    def _request(self, hosted: HostedReplica, replica: int, plan: SplitPlan | None) -> SplitRequest:
+        request = SplitRequest(
+            cluster_id=self._identity.cluster_id,
+            to_node=hosted.node_of(replica),
+            partition=hosted.partition_id,
+            replica=replica,
+        )
+        if plan is not None:
+            request.low, request.cut, request.high = plan.keys.low, plan.split.cut, plan.keys.high
+            request.left, request.right = plan.split.children
+            request.left_replica, request.right_replica = plan.replicas
+        return request
+
+    async def _call(self, request: SplitRequest) -> SplitReply:
+        link = self._peers.link(request.to_node)
+        if link is None or self._clock.boottime() - link.beats.last_answer_at > CALL_SECONDS:
+            return SplitReply(state=SplitReply.ABSENT)
+        try:
+            answer = await self._transport.call(link.address, METHOD, request.SerializeToString(), CALL_SECONDS)
+        except TransportError:
+            return SplitReply(state=SplitReply.ABSENT)
+        return SplitReply.FromString(answer)

@@ -1,0 +1,183 @@
+"""One replica's part in its partition's split: copy the halves, open the children, and release their rows.
+
+Every step follows from the replica's state. Copying before the seal only shortens the pause: a replica that was absent
+or lost its copies takes the same steps later.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import Final
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.wire.replication_pb2 import SplitReply
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
+from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced, is_intact
+from trizone.storagenode.splits.release import Release
+from trizone.storagenode.state.lineage import SealCommand
+from trizone.storagenode.storage.errors import StoreError, StoreFull
+from trizone.storagenode.storage.range_copy import SourceDamaged
+
+ABANDONED_SECONDS: Final = 10.0
+"""Copies that no leader has asked for during this time are deleted."""
+CHECK_SECONDS: Final = 0.5
+RETRY_SECONDS: Final = 2.0
+"""The pause after a step failed, such as on a full disk."""
+COPIES: Final = 2
+"""A split needs space for the partition this many times: for the children's stores, and for their snapshots."""
+
+_log = logging.getLogger(__name__)
+
+
+class Participant:
+    """`plan` is the split that it prepares or carries out."""
+
+    def __init__(
+        self, hosted: HostedReplica, children: Children, release: Release, space: DiskSpace, clock: Clock
+    ) -> None:
+        self.hosted = hosted
+        self.plan: SplitPlan | None = None
+        self._children = children
+        self._release = release
+        self._space = space
+        self._clock = clock
+        self._asked_at = clock.boottime()
+        self._copy: LiveCopy | None = None
+        self._ready: SplitPlan | None = None
+        self._failure = ""
+        self._woken = asyncio.Event()
+
+    def prepare(self, plan: SplitPlan) -> None:
+        """Start copying for this plan, or keep its copies."""
+        self._asked_at = self._clock.boottime()
+        if plan != self.plan:
+            self.plan = plan
+            self.wake()
+
+    def wake(self) -> None:
+        """Take the next step now."""
+        self._woken.set()
+
+    @property
+    def bytes_to_write(self) -> int:
+        """The disk space that the split will still take."""
+        if self.hosted.dropped or self.hosted.children_durable:
+            return 0
+        live = self.hosted.store.space().live
+        if self._copy is not None:
+            return max(COPIES * live - self._copy.rows.copied_bytes, live)
+        return COPIES * live if self.hosted.partition.split is None else live
+
+    def status(self) -> SplitReply:
+        """The answer to the leader."""
+        hosted, copy = self.hosted, self._copy
+        if hosted.partition.split is not None:
+            if self._release.is_complete(hosted):
+                return SplitReply(state=SplitReply.RELEASED)
+            return SplitReply(state=SplitReply.NEEDS_ENTRY if self._release.needs_entry(hosted) else SplitReply.SEALED)
+        if self._failure:
+            return SplitReply(state=SplitReply.BLOCKED, obstacle=f"cannot copy the partition ({self._failure})")
+        if copy is None:
+            return SplitReply(state=SplitReply.COPYING)
+        ready = self._ready is not None and self._ready == self.plan and copy.valid
+        return SplitReply(state=SplitReply.READY if ready else SplitReply.COPYING, copied_bytes=copy.rows.copied_bytes)
+
+    def will_endow(self, child: HostedReplica) -> bool:
+        """Whether the child gets its state from this replica, and so needs no snapshot from its leader."""
+        lineage = self.hosted.partition.lineage
+        if lineage.seal is None or lineage.released_at or self._failure or not is_intact(self.hosted):
+            return False
+        return child in self._children.hosted(self.hosted, lineage.seal) and awaits_first_state(child, lineage.seal)
+
+    async def run(self) -> None:
+        """Take steps until the split is complete or abandoned on this node."""
+        hosted = self.hosted
+        while not hosted.dropped:
+            seal = hosted.partition.lineage.seal
+            if seal is None and self._current_plan() is None:
+                return
+            if seal is not None:
+                await self._children.open(hosted, seal)
+            if is_intact(hosted):
+                await self._step(seal)
+            if seal is not None and self._release.is_complete(hosted) and not self._children.unopened(hosted, seal):
+                return
+            await self._wait()
+
+    async def _step(self, seal: SealCommand | None) -> None:
+        hosted, release = self.hosted, self._release
+        children = [] if seal is None else self._children.hosted(hosted, seal)
+        if seal is None or any(map(self.will_endow, children)):
+            await self._attempt(self._copy_halves())
+        elif hosted.partition.lineage.released_at:
+            hosted.children_durable = True
+            if not await release.shrink_snapshot(hosted):
+                await asyncio.sleep(RETRY_SECONDS)
+        elif self._children.unopened(hosted, seal) or not await release.secure(children):
+            await asyncio.sleep(RETRY_SECONDS)
+        else:
+            hosted.children_durable = True
+            if not hosted.partition.readers.needs_items:
+                await self._attempt(release.shrink_store(hosted))
+
+    async def _attempt(self, copying: Awaitable[None]) -> None:
+        try:
+            await copying
+        except SourceReplaced:
+            return
+        except SourceDamaged as error:
+            self.hosted.events.damaged(self.hosted, str(error), hidden=True)
+        except (OSError, StoreError) as error:
+            if not self._space.short:
+                _log.warning("partition %d cannot be copied for its split: %s", self.hosted.partition_id, error)
+            self._failure = str(error)
+            await asyncio.sleep(RETRY_SECONDS)
+            self._failure = ""
+
+    def _current_plan(self) -> SplitPlan | None:
+        if (seal := self.hosted.partition.lineage.seal) is not None:
+            self.plan = plan_of(seal, self.hosted.replica.replica)
+        elif self._clock.boottime() - self._asked_at > ABANDONED_SECONDS or self._space.short:
+            self.plan = None
+        return self.plan
+
+    async def _copy_halves(self) -> None:
+        if (plan := self._current_plan()) is None:
+            return
+        if not self._space.request(self.hosted.store.space().live):
+            raise StoreFull("the disk has no space for the halves")
+        async with self._children.copy(self.hosted, plan) as copy:
+            self._copy = copy
+            try:
+                await self._follow(plan, copy)
+            finally:
+                self._copy = self._ready = None
+
+    async def _follow(self, plan: SplitPlan, copy: LiveCopy) -> None:
+        """Complete the copy, and keep it until the seal is applied or the plan changes."""
+        hosted = self.hosted
+        while self._current_plan() == plan and not hosted.partition.lineage.released_at:
+            copy.check()
+            if (seal := hosted.partition.lineage.seal) is not None:
+                await self._children.open(hosted, seal)
+            if not copy.rows.complete:
+                await copy.advance()
+            elif seal is not None:
+                self._children.endow(hosted, seal, copy)
+                return
+            else:
+                copy.rows.verify()
+                self._ready = plan
+                await self._wait()
+        self.wake()
+
+    async def _wait(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CHECK_SECONDS):
+                await self._woken.wait()
+        self._woken.clear()

@@ -1,0 +1,95 @@
+"""The replicas of a node that take part in a split, and the node's answers to their leaders."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from trizone.cluster.key_range import KeyRange, Split
+from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
+from trizone.storagenode.identity import Identity
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.splits.children import SplitPlan
+from trizone.storagenode.splits.live_copy import is_intact
+from trizone.storagenode.splits.participant import COPIES, Participant
+from trizone.storagenode.tasks import Tasks
+
+METHOD: Final = "Peer/Split"
+
+
+class Participants:
+    """Runs one `Participant` per splitting replica."""
+
+    def __init__(
+        self,
+        identity: Identity,
+        replicas: Replicas,
+        space: DiskSpace,
+        tasks: Tasks,
+        create: Callable[[HostedReplica], Participant],
+    ) -> None:
+        self._identity = identity
+        self._replicas = replicas
+        self._space = space
+        self._tasks = tasks
+        self._create = create
+        self._running: dict[HostedReplica, Participant] = {}
+
+    def of(self, hosted: HostedReplica) -> Participant:
+        """The replica's participant, which starts if it does not run."""
+        if hosted not in self._running:
+            self._running[hosted] = self._create(hosted)
+            self._tasks.start(self._run(self._running[hosted]))
+        return self._running[hosted]
+
+    async def _run(self, participant: Participant) -> None:
+        try:
+            await participant.run()
+        finally:
+            del self._running[participant.hosted]
+
+    def plan(self, hosted: HostedReplica) -> SplitPlan | None:
+        """The split that this replica prepares."""
+        return self._running[hosted].plan if hosted in self._running else None
+
+    def expects(self, partition: int) -> bool:
+        """Whether this child is about to open here."""
+        plans = [each.plan for each in self._running.values() if not each.hosted.children_durable]
+        return any(plan is not None and partition in plan.split.children for plan in plans)
+
+    def will_endow(self, child: HostedReplica) -> bool:
+        """Whether the child gets its state from its parent on this node."""
+        return any(each.will_endow(child) for each in self._running.values())
+
+    async def serve(self, message: bytes) -> bytes:
+        """Answer a leader's Peer/Split call."""
+        return self.answer(SplitRequest.FromString(message)).SerializeToString()
+
+    def answer(self, request: SplitRequest) -> SplitReply:
+        """Prepare the split if the request has a cut and the disk has space, and report the replica's progress."""
+        hosted = self._replicas.get(request.partition)
+        meant = (request.cluster_id, request.to_node) == (self._identity.cluster_id, self._identity.node)
+        if not meant or hosted is None or hosted.replica.replica != request.replica or not is_intact(hosted):
+            return SplitReply(state=SplitReply.ABSENT)
+        if hosted.partition.split is not None:
+            return self.of(hosted).status()
+        if obstacle := self._lack_of_space(hosted):
+            return SplitReply(state=SplitReply.BLOCKED, obstacle=obstacle)
+        keys = KeyRange(request.low, request.high)
+        if not keys.can_cut(request.cut):
+            return SplitReply(state=SplitReply.IDLE)
+        participant = self.of(hosted)
+        split = Split(request.cut, request.left, request.right)
+        participant.prepare(SplitPlan(split, keys, (request.left_replica, request.right_replica)))
+        return participant.status()
+
+    def _lack_of_space(self, hosted: HostedReplica) -> str:
+        """Counts what the node's other splits will still write."""
+        needed = sum(each.bytes_to_write for each in self._running.values())
+        if hosted not in self._running:
+            needed += COPIES * hosted.store.space().live
+        if self._space.request(needed, keep_reserve=True) and not self._space.short:
+            return ""
+        return f"lacks disk space: splitting needs {-(-needed // 2**20):,} MiB free beyond disk_reserve_bytes"

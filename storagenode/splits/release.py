@@ -1,0 +1,74 @@
+"""Gives a sealed replica's disk space back once its children no longer depend on it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from trizone.cluster.key_range import ALL_KEYS
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.folder import SnapshotFolder
+from trizone.storagenode.snapshots.keeper import SnapshotKeeper
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies
+from trizone.storagenode.state.lineage import release_batch
+from trizone.storagenode.storage import layout
+
+KEPT: Final = frozenset({layout.META, layout.CHANGE})
+"""The kinds of rows that a released replica keeps."""
+
+
+class Release:
+    """The steps, in order: snapshots of the children, a store without their rows, and a snapshot of that store."""
+
+    def __init__(self, copies: LiveCopies, keeper: SnapshotKeeper, folder: SnapshotFolder, log: NodeLog) -> None:
+        self._copies = copies
+        self._keeper = keeper
+        self._folder = folder
+        self._log = log
+
+    async def secure(self, children: Sequence[HostedReplica]) -> bool:
+        """Take each child's first snapshot. Returns whether all would survive a power loss without their parent."""
+        for child in children:
+            if not self._snapshot_position(child):
+                await self._keeper.take(child)
+        return all(map(self._snapshot_position, children))
+
+    async def shrink_store(self, parent: HostedReplica) -> None:
+        """Replace the store with a copy of its named rows and change rows. Raises OSError, StoreError."""
+        destination = Destination(parent.partition_id, parent.replica.replica, ALL_KEYS)
+        async with self._copies.open(parent, [destination], KEPT) as copy:
+            while not copy.rows.complete:
+                await copy.advance()
+            async with self._keeper.bulk:
+                parent.applying.flush()
+                copy.check()
+                if parent.applying.entries or parent.partition.split is None:
+                    return
+                restoration, store = copy.staged[0]
+                store.write(release_batch(parent.store))
+                restoration.swap(parent.store)
+                parent.state_replaced()
+
+    async def shrink_snapshot(self, parent: HostedReplica) -> bool:
+        """Replace a snapshot that may hold the children's rows. Returns False if that failed."""
+        if self.is_complete(parent) or self.needs_entry(parent):
+            return True
+        await self._keeper.take(parent)
+        return self.is_complete(parent)
+
+    def needs_entry(self, parent: HostedReplica) -> bool:
+        """Whether the log must advance first: a snapshot of this position may exist, and snapshots never change."""
+        return parent.partition.applied.position == parent.partition.lineage.released_at
+
+    def is_complete(self, parent: HostedReplica) -> bool:
+        """Whether neither the store nor the snapshot holds rows of the children."""
+        return 0 < parent.partition.lineage.released_at < self._snapshot_position(parent)
+
+    def _snapshot_position(self, hosted: HostedReplica) -> int:
+        """Of the newest snapshot that the log has recorded; 0 if there is none."""
+        if hosted.dropped:
+            return 0
+        recorded = self._log.snapshot_position(hosted.partition_id)
+        snapshots = self._folder.all(hosted.partition_id, hosted.replica.replica)
+        return max((each.position for each in snapshots if each.position <= recorded), default=0)

@@ -1,0 +1,57 @@
+"""Proposes a SEAL entry, and holds the partition's requests until its children serve."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from trizone.cluster.clock import Clock
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.state.lineage import SealCommand, encode_seal
+
+STEP_SECONDS: Final = 0.003
+HOLD_SECONDS: Final = 0.5
+"""How long requests wait for the children after the seal is applied. Then the routers retry on their own."""
+
+_log = logging.getLogger(__name__)
+
+
+class Sealing:
+    """`beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and grant leases."""
+
+    def __init__(self, replicas: Replicas, clock: Clock, beat_soon: Callable[[], None]) -> None:
+        self._replicas = replicas
+        self._clock = clock
+        self._beat_soon = beat_soon
+
+    async def seal(self, hosted: HostedReplica, command: SealCommand) -> None:
+        """Returns when the children serve or the leadership is lost.
+
+        Reads wait too: once the entry is committed, the children may accept writes on other nodes.
+        """
+        began, replica = self._clock.boottime(), hosted.replica
+        hosted.held = []
+        hosted.propose(encode_seal(command))
+        while replica.role == "leader" and replica.epoch == command.epoch:
+            if hosted.partition.split is not None:
+                break
+            await asyncio.sleep(STEP_SECONDS)
+        if hosted.partition.split == command.split:
+            await self._await_children(command)
+            pause_ms = 1000 * (self._clock.boottime() - began)
+            left, right = command.split.children
+            _log.info("partition %d split into %d and %d after %d ms", hosted.partition_id, left, right, pause_ms)
+        held, hosted.held = hosted.held, None
+        for refuse in held:
+            refuse()
+
+    async def _await_children(self, command: SealCommand) -> None:
+        until = self._clock.boottime() + HOLD_SECONDS
+        while self._clock.boottime() < until:
+            if all(child is not None and child.may_read() for child in map(self._replicas.get, command.split.children)):
+                return
+            self._beat_soon()
+            await asyncio.sleep(STEP_SECONDS)
