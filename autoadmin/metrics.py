@@ -50,6 +50,20 @@ class AutoAdminMetrics(Collector):
         yield _gauge("routers_watching", "Routers that watch the catalog.", len(self._service.routers))
         if self._service.serving:
             yield from self._health()
+            yield self._hottest_keys()
+
+    def _hottest_keys(self) -> GaugeMetricFamily:
+        family = GaugeMetricFamily(
+            "trizone_autoadmin_partition_hottest_key_ratio",
+            "The share of a partition's load that its hottest partition key has.",
+            labels=("table", "index", "partition"),
+        )
+        topology = self._service.topology
+        for partition, share in self._service.admission.hottest_shares():
+            table = topology.table(partition.table)
+            if table and (base := topology.table(table.index_of or table.id)) and base.name:
+                family.add_metric((base.name, table.index_name, str(partition.id)), share)
+        return family
 
     def _health(self) -> Iterable[GaugeMetricFamily]:
         """Health metrics, which only the leader has."""

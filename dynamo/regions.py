@@ -175,6 +175,8 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         policy_revision=0,
         stream_attachments={},
         recovery_days=0,
+        throttling="",
+        insights={},
         deletion_protection=False,
         on_demand_switches=(),
         global_indexes=tuple(

@@ -2,58 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from types import MappingProxyType
 from typing import Any
 
 import orjson
 
-from trizone.dynamo.table import Index, Table
+from trizone.cluster.cost import Cost
+from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item
 
 GIGABYTE = 1 << 30
 
-NONE: Mapping[str, float] = MappingProxyType({})
 
-
-def consumed(
-    table: Table,
-    units: float,
-    detail: str,
-    *,
-    local_indexes: Mapping[str, float] = NONE,
-    global_indexes: Mapping[str, float] = NONE,
-) -> dict[str, Any]:
-    """One table's `ConsumedCapacity`; `detail` is ReturnConsumedCapacity, TOTAL or INDEXES. `units` are the table's
-    own, those of indexes are given by name."""
-    total = units + sum(local_indexes.values()) + sum(global_indexes.values())
-    capacity: dict[str, Any] = {"TableName": table.name, "CapacityUnits": total}
+def consumed(table: Table, cost: Cost, detail: str) -> dict[str, Any]:
+    """One table's `ConsumedCapacity`; `detail` is ReturnConsumedCapacity, TOTAL or INDEXES."""
+    capacity: dict[str, Any] = {"TableName": table.name, "CapacityUnits": cost.total}
     if detail == "INDEXES":
-        capacity["Table"] = {"CapacityUnits": units}
-        for member, indexes in (("LocalSecondaryIndexes", local_indexes), ("GlobalSecondaryIndexes", global_indexes)):
+        capacity["Table"] = {"CapacityUnits": cost.table}
+        for kind, indexes in (("Local", cost.local_indexes), ("Global", cost.global_indexes)):
             if indexes:
-                capacity[member] = {name: {"CapacityUnits": float(of_index)} for name, of_index in indexes.items()}
+                capacity[f"{kind}SecondaryIndexes"] = {
+                    name: {"CapacityUnits": units} for name, units in indexes.items()
+                }
     return capacity
 
 
-def consumed_member(
-    table: Table,
-    units: float,
-    detail: str | None,
-    *,
-    local_indexes: Mapping[str, float] = NONE,
-    global_indexes: Mapping[str, float] = NONE,
-) -> bytes:
+def consumed_member(table: Table, cost: Cost, detail: str | None) -> bytes:
     """`,"ConsumedCapacity":{…}` for an answer's body, empty unless it was asked for. As `consumed`."""
     if detail is None or detail == "NONE":
         return b""
-    capacity = consumed(table, units, detail, local_indexes=local_indexes, global_indexes=global_indexes)
-    return b',"ConsumedCapacity":' + orjson.dumps(capacity)
-
-
-def units_by_index(indexes: Sequence[Index], units: Sequence[int]) -> dict[str, int]:
-    """Write units by index, from a reply that has them in the table's order, without indexes that charge nothing."""
-    return {index.name: of_index for index, of_index in zip(indexes, units, strict=False) if of_index}
+    return b',"ConsumedCapacity":' + orjson.dumps(consumed(table, cost, detail))
 
 
 def collection(table: Table, key: Item, size: int) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from typing import Final
 from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, Metric
 
 from trizone.cluster.histogram import Histogram
+from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.catalog import table_name
 
 SERVER_ERRORS: Final = ((500, "InternalServerError"), (503, "ServiceUnavailable"))
@@ -22,7 +23,7 @@ class RequestMetrics:
         """Server errors of `operations` start at 0, because Prometheus's rate() misses the first value of a series."""
         self._answers = {(operation, status, error): 0 for operation in operations for status, error in SERVER_ERRORS}
         self._latencies: dict[str, Histogram] = {}
-        self._tables: dict[tuple[str, str], list[float]] = {}  # (table, operation) → successes, seconds, errors
+        self._tables: dict[tuple[str, str], list[float]] = {}  # successes, seconds, errors, throttles
         self._named: dict[tuple[str, str], list[float]] = {}  # the same by names and ARNs, as requests have them
 
     def answered(self, operation: str, table: str, status: int, error: str, seconds: float) -> None:
@@ -39,12 +40,13 @@ class RequestMetrics:
             of_table[1] += seconds
         else:
             of_table[2] += 1
+            of_table[3] += error in (PROVISIONED_EXCEEDED, THROTTLING)
 
     def _of_table(self, table: str, operation: str) -> list[float]:
         """A table's counters. They are created, up to the limit, once a success proves that the table exists."""
         if len(self._named) >= ROWS_MAX:
             table = ""
-        of_table = self._tables.setdefault((table_name(table) if table else "", operation), [0, 0.0, 0])
+        of_table = self._tables.setdefault((table_name(table) if table else "", operation), [0, 0.0, 0, 0])
         self._named[table, operation] = of_table
         return of_table
 
@@ -70,6 +72,7 @@ class RequestMetrics:
             ("requests", "Requests to a table that succeeded."),
             ("request_seconds", "The sum of their times."),
             ("request_errors", "Requests to a table that failed."),
+            ("throttled_requests", "Of those, the ones that were throttled as a whole."),
         )
         for index, (name, text) in enumerate(told):
             family = CounterMetricFamily(f"trizone_router_table_{name}", text, labels=labels)

@@ -16,6 +16,7 @@ from random import Random
 from typing import Any
 
 from trizone.cluster import convert
+from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.clock import Clock
 from trizone.cluster.disk import Disk
 from trizone.cluster.executor import BlockingExecutor
@@ -30,6 +31,7 @@ from trizone.replication.lease import NEVER
 from trizone.replication.messages import Entry, Message
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.capacity.reporter import UsageReporter
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.followers.followers import Followers
@@ -47,7 +49,6 @@ from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.replicas.usage import Usages
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_stranger
@@ -146,7 +147,6 @@ class StorageNode:
         self.elections_won = 0
         self.requests = 0
         self.is_busy: Callable[[], bool] = LoadDetector(seams.clock, lambda: self.requests, BUSY_REQUESTS)
-        self.usages = Usages()
         self.calls = RequestExecutor(
             seams.transport, NodeCatalog(lambda: self.topology), seams.clock, settings.cluster_id
         )
@@ -193,6 +193,10 @@ class StorageNode:
         self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores)
         self.topology = load_catalog(disk, data)
+        admin = AdminClient(self.transport, settings.auto_admins)
+        self._usage = UsageReporter(self.identity.node, admin, self.clock, lambda: self.topology)
+        self.meters = self._usage.meters
+        self.meters.follow(self.topology)
         random = Random(seams.random.below(1 << 62))
         self.flusher = Flusher(self.log, seams.log_executor, self.clock, self.sleep)
         self.peers = Peers(self, self.identity, self.timing, random)
@@ -248,6 +252,8 @@ class StorageNode:
                     self.elections.run_early_beats(),
                     self.elections.run_deadlines(),
                     self.session.run(),
+                    self._usage.renew_budgets(),
+                    self._usage.report_load(),
                     self._catalog_writer.run(),
                     self.pressure.run(),
                     self.space.run(self._seams.executor),
@@ -497,6 +503,7 @@ class StorageNode:
         if topology is self.topology:
             return
         self.topology = topology
+        self.meters.follow(topology)
         self._catalog_writer.changed(topology)
         self._follow(change)
         self.session.changed()

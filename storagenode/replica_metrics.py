@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from trizone.storagenode.replicas.usage import Usage
+from trizone.dynamo.throttling import DIRECTIONS
+from trizone.storagenode.capacity.usage import Usage
 
 if TYPE_CHECKING:
     from trizone.storagenode.node import StorageNode
@@ -32,8 +33,8 @@ _OF_A_REPLICA: Final[tuple[tuple[str, str, Callable[[HostedReplica], float]], ..
     ("without_state", "1 while it waits for a snapshot.", lambda hosted: hosted.replica.lacks_state),
 )
 _OF_A_TABLE: Final[tuple[tuple[str, str, Callable[[Usage], float]], ...]] = (
-    ("consumed_read_capacity_units", "Read capacity units consumed.", lambda usage: usage.read_units),
-    ("consumed_write_capacity_units", "Write capacity units consumed.", lambda usage: usage.write_units),
+    ("consumed_read_capacity_units", "Read capacity units consumed.", lambda usage: usage.reads.consumed),
+    ("consumed_write_capacity_units", "Write capacity units consumed.", lambda usage: usage.writes.consumed),
     ("returned_items", "Items that Query and Scan returned.", lambda usage: usage.returned_items),
     (
         "conditional_check_failed",
@@ -64,12 +65,24 @@ def replica_metrics(node: StorageNode) -> Iterable[Metric]:
 
 def table_metrics(node: StorageNode) -> Iterable[Metric]:
     """The counters of each existing table, for the requests that this node's replicas served."""
-    usages = [(names, usage) for table, usage in node.usages.items() if (names := _names(node, table)) != _NOBODY]
+    usages = [
+        (names, usage) for table, usage in node.meters.usages.items() if (names := _names(node, table)) != _NOBODY
+    ]
     for name, text, value_of in _OF_A_TABLE:
         family = CounterMetricFamily(f"trizone_storagenode_table_{name}", text, labels=("table", "index"))
         for names, usage in usages:
             family.add_metric(names, value_of(usage))
         yield family
+    events = CounterMetricFamily(
+        "trizone_storagenode_table_throttle_events",
+        "Reads and writes that a limit refused. An index's write limit counts for the table too.",
+        labels=("table", "index", "direction", "cause"),
+    )
+    for names, usage in usages:
+        for direction in DIRECTIONS:
+            for cause, count in usage.of(direction).throttled.items():
+                events.add_metric((*names, direction, cause), count)
+    yield events
 
 
 _NOBODY: Final = ("", "")

@@ -66,7 +66,7 @@ class _PartitionLoad:
 
     def _follow_trends(self, keys: list[bytes]) -> None:
         for hash_, _ in Counter(key[:HASH_SIZE] for key in keys).most_common(2):
-            trend = self._trends[hash_] = self._trends.pop(hash_, None) or _Trend()
+            trend = self._trends[hash_] = self._trends.pop(hash_, _Trend())
             trend.add([key for key in keys if key.startswith(hash_)])
             if len(self._trends) > _TRENDS_MAX:
                 del self._trends[next(iter(self._trends))]

@@ -12,10 +12,12 @@ from trizone.autoadmin.admission.loads import Loads
 from trizone.autoadmin.executor import Control
 from trizone.cluster.clock import Clock
 from trizone.cluster.load import Weights
+from trizone.cluster.topology import Partition
 from trizone.cluster.wire import admission_pb2
 
 EXPIRE_SECONDS: Final = 10.0
 HOT_KEYS: Final = 10
+BUSIEST_PARTITIONS: Final = 500
 
 
 class Admission:
@@ -60,6 +62,12 @@ class Admission:
             throttled_items=_hottest((load.throttled_items, 1.0) for load in loads),
             traffic=sum(load.traffic for load in loads),
         ).SerializeToString()
+
+    def hottest_shares(self) -> list[tuple[Partition, float]]:
+        """The busiest partitions, each with the share of its hottest partition key."""
+        loads, partitions = self.loads.all(self._clock.boottime()), self._control.topology.partitions
+        busiest = sorted(loads.keys() & partitions.keys(), key=lambda each: -loads[each].traffic)[:BUSIEST_PARTITIONS]
+        return [(partitions[each], self.loads.hottest_share(each)) for each in busiest]
 
     def _expire(self, now: float) -> None:
         if now - self._expired_at >= EXPIRE_SECONDS:

@@ -42,6 +42,7 @@ def single_requests(request: storage_pb2.Request) -> list[storage_pb2.Request]:
         single.table = request.table
         single.epoch = request.epoch
         single.schema_version = request.schema_version
+        single.unmetered = writes.unmetered
         single.operation_id = operation_id
         single.request_id = request_ids[index]
     return singles

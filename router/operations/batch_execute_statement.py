@@ -7,13 +7,13 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.cost import FREE, Cost, item_cost, write_cost
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import read_units, write_units
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump
-from trizone.router.consumed import consumed, units_by_index
+from trizone.router.consumed import consumed
 from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure
 from trizone.router.operations.statement_reads import projection_of, row_of
@@ -201,24 +201,14 @@ class _TableUnits:
     """The capacity that one table's statements consumed."""
 
     def __init__(self) -> None:
-        self.table = 0.0
-        self.failed = 0.0
-        self.local_indexes: dict[str, float] = {}
-        self.global_indexes: dict[str, float] = {}
+        self.cost = self.failed = FREE
 
     def add(self, member: _Member, table: Table) -> None:
         assert member.reply is not None
         if isinstance(member.statement, Select):
-            self.table += read_units(member.reply.item.size, member.consistent)
-            return
-        write = member.reply.write
-        self.table += write_units(write.old_size, write.new_size)
-        for totals, indexes, units in (
-            (self.local_indexes, table.local_indexes, write.local_index_units),
-            (self.global_indexes, table.global_indexes, write.global_index_units),
-        ):
-            for name, used in units_by_index(indexes, units).items():
-                totals[name] = totals.get(name, 0.0) + used
+            self.cost += item_cost(member.reply.item.size, consistent=member.consistent)
+        else:
+            self.cost += write_cost(member.reply.write, table)
 
 
 def _consumed(members: list[_Member], detail: str) -> list[dict[str, Any]]:
@@ -232,21 +222,19 @@ def _consumed(members: list[_Member], detail: str) -> list[dict[str, Any]]:
         table, units = by_table.setdefault(member.table.id, (member.table, _TableUnits()))
         if member.error is None:
             units.add(member, table)
-        elif member.write is not None:
-            units.failed += _attempted(member, member.reply.failure.size)
+        elif member.write is not None and not member.reply.failure.throttle:
+            units.failed += _attempted(member, table, member.reply.failure.size)
     return [_shown(table, units, detail) for table, units in by_table.values()]
 
 
-def _attempted(member: _Member, old_size: int) -> float:
+def _attempted(member: _Member, table: Table, old_size: int) -> Cost:
     """The units of a failed write: those of the existing item, or of the INSERT's item."""
     assert member.write is not None
     new_size = member.write.operation.size if isinstance(member.write.operation, storage_pb2.Put) else 0
-    return write_units(old_size, new_size)
+    return write_cost(storage_pb2.WriteReply(old_size=old_size, new_size=new_size), table)
 
 
 def _shown(table: Table, units: _TableUnits, detail: str) -> dict[str, Any]:
-    capacity = consumed(
-        table, units.table, detail, local_indexes=units.local_indexes, global_indexes=units.global_indexes
-    )
-    capacity["CapacityUnits"] += units.failed
+    capacity = consumed(table, units.cost, detail)
+    capacity["CapacityUnits"] += units.failed.total
     return capacity

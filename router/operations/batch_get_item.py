@@ -7,8 +7,8 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.cost import FREE, Cost, item_cost
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -40,12 +40,16 @@ class _Wanted:
     keys: list[Item]
     compiled: Compiled
     items: list[bytes] = field(default_factory=list)
-    units: float = 0.0
+    sizes: list[int] = field(default_factory=list)
     unprocessed: list[Any] = field(default_factory=list)
 
     @property
     def consistent(self) -> bool:
         return bool(self.request.get("ConsistentRead", False))
+
+    @property
+    def cost(self) -> Cost:
+        return sum((item_cost(size, consistent=self.consistent) for size in self.sizes), FREE)
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -138,7 +142,7 @@ class _ResponseBuilder:
             part.unprocessed.append(raw)
             return
         self._room -= size
-        part.units += read_units(size, part.consistent)
+        part.sizes.append(size)
         if result.item.item:
             part.items.append(result.item.item)
 
@@ -171,6 +175,6 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
     detail = body.get("ReturnConsumedCapacity", "NONE")
     capacity = b""
     if detail != "NONE":
-        shown = [consumed(table, wanted[name].units, detail) for name, table in tables.items()]
+        shown = [consumed(table, wanted[name].cost, detail) for name, table in tables.items()]
         capacity = b',"ConsumedCapacity":' + orjson.dumps(shown)
     return body_of(b',"Responses":{%b}' % responses, b',"UnprocessedKeys":' + orjson.dumps(unprocessed), capacity)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
@@ -10,17 +9,17 @@ from typing import Any, TypeAlias
 import msgspec
 import orjson
 
+from trizone.cluster.cost import Cost, write_cost
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
-from trizone.router.consumed import body_of, collection, consumed, units_by_index
+from trizone.router.consumed import body_of, collection, consumed
 from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure, retryable
 from trizone.router.operations.tables import with_tables
@@ -58,9 +57,7 @@ class _WriteTarget(msgspec.Struct, frozen=True):
 class _Written:
     """The results of one table's members."""
 
-    units: float = 0.0
-    local_units: Counter[str] = field(default_factory=Counter)
-    global_units: Counter[str] = field(default_factory=Counter)
+    cost: Cost = field(default_factory=Cost)
     unprocessed: list[Any] = field(default_factory=list)
     collections: dict[str, Any] = field(default_factory=dict)
 
@@ -237,9 +234,7 @@ def _distribute(
 
 def _count(part: _Written, table: Table, write: _Write, reply: storage_pb2.WriteReply) -> None:
     """Add one member's result to its table's totals."""
-    part.units += write_units(reply.old_size, reply.new_size)
-    part.local_units.update(units_by_index(table.local_indexes, reply.local_index_units))
-    part.global_units.update(units_by_index(table.global_indexes, reply.global_index_units))
+    part.cost += write_cost(reply, table)
     if table.local_indexes:
         metrics = collection(table, key_of(table, write.item), reply.collection_size)
         part.collections[dump(metrics["ItemCollectionKey"]).decode()] = metrics
@@ -255,10 +250,6 @@ def _body(body: dict[str, Any], tables: dict[str, Table], written: dict[str, _Wr
         members.append(b',"ItemCollectionMetrics":' + orjson.dumps(collections))
     detail = body.get("ReturnConsumedCapacity", "NONE")
     if detail != "NONE":
-        shown = [_consumed(table, written[name], detail) for name, table in tables.items()]
+        shown = [consumed(table, written[name].cost, detail) for name, table in tables.items()]
         members.append(b',"ConsumedCapacity":' + orjson.dumps(shown))
     return body_of(*members)
-
-
-def _consumed(table: Table, part: _Written, detail: str) -> dict[str, Any]:
-    return consumed(table, part.units, detail, local_indexes=part.local_units, global_indexes=part.global_units)

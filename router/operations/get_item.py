@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.cluster.cost import item_cost
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
@@ -46,8 +46,8 @@ def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes
     item = reply.item.item
     if "ReturnConsumedCapacity" not in body:
         return b'{"Item":%b}' % item if item else b"{}"
-    units = read_units(reply.item.size, body.get("ConsistentRead", False))
+    cost = item_cost(reply.item.size, consistent=body.get("ConsistentRead", False))
     return body_of(
         b',"Item":' + item if item else b"",
-        consumed_member(table, units, body["ReturnConsumedCapacity"]),
+        consumed_member(table, cost, body["ReturnConsumedCapacity"]),
     )

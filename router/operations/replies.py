@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.cluster.cost import write_cost
 from trizone.cluster.throttle_wire import error_of
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import ThrottledError
 from trizone.dynamo.values import Item, load
-from trizone.router.consumed import body_of, collection_member, consumed_member, units_by_index
+from trizone.router.consumed import body_of, collection_member, consumed_member
 from trizone.router.plan import StalePlanError
 
 _STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
@@ -43,12 +43,6 @@ def write_body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table, key
         return b"{}"
     return body_of(
         b',"Attributes":' + attributes if attributes else b"",
-        consumed_member(
-            table,
-            write_units(write.old_size, write.new_size),
-            body.get("ReturnConsumedCapacity"),
-            local_indexes=units_by_index(table.local_indexes, write.local_index_units),
-            global_indexes=units_by_index(table.global_indexes, write.global_index_units),
-        ),
+        consumed_member(table, write_cost(write, table), body.get("ReturnConsumedCapacity")),
         collection_member(table, key, write.collection_size, body.get("ReturnItemCollectionMetrics")),
     )

@@ -8,9 +8,9 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.cost import item_cost
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import read_units
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled, Template
@@ -226,7 +226,9 @@ def _get(read: _Read, body: dict[str, Any], context: RequestContext) -> Plan:
             raise failure(reply)
         return body_of(
             b',"Items":[%b]' % row_of(read.select, reply.item.item),
-            consumed_member(table, read_units(reply.item.size, consistent), body.get("ReturnConsumedCapacity")),
+            consumed_member(
+                table, item_cost(reply.item.size, consistent=consistent), body.get("ReturnConsumedCapacity")
+            ),
         )
 
     return Single(Call(table, row, get, 0, not consistent, context.request_id), answer)

@@ -8,8 +8,8 @@ from typing import Any
 
 import orjson
 
+from trizone.cluster.cost import write_cost
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.key_rules import check_update_keys
@@ -18,7 +18,7 @@ from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, dump
-from trizone.router.consumed import body_of, consumed_member, units_by_index
+from trizone.router.consumed import body_of, consumed_member
 from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure
 from trizone.router.partiql.planning import item_key
@@ -75,13 +75,7 @@ def plan_write(
 
 
 def _consumed(table: Table, write: storage_pb2.WriteReply, body: dict[str, Any]) -> bytes:
-    return consumed_member(
-        table,
-        write_units(write.old_size, write.new_size),
-        body.get("ReturnConsumedCapacity"),
-        local_indexes=units_by_index(table.local_indexes, write.local_index_units),
-        global_indexes=units_by_index(table.global_indexes, write.global_index_units),
-    )
+    return consumed_member(table, write_cost(write, table), body.get("ReturnConsumedCapacity"))
 
 
 def write_of(

@@ -6,8 +6,9 @@ from collections.abc import Mapping
 from math import ceil
 from typing import Any
 
+from trizone.cluster.cost import page_cost
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
+from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.values import Item, canonical_item
@@ -34,6 +35,7 @@ class Page:
         "_rounded_size",
         "_scanned_count",
         "_size",
+        "admitted",
         "bytes_left",
         "limit_left",
     )
@@ -48,6 +50,8 @@ class Page:
         self._size = 0
         self._fetched_units = 0
         self._rounded_size = 0
+        self.admitted = False
+        """A partition has served part of the page, so no other may throttle it."""
         self._last_key = self._last_key_attributes = b""
 
     def add(self, reply: storage_pb2.QueryReply) -> bool:
@@ -60,6 +64,7 @@ class Page:
         self._fetched_units += reply.fetched_units
         read = self._size + self._fetched_units * READ_UNIT_SIZE
         self.bytes_left = max(1, PAGE_BYTES_MAX - read)  # the next partition gives at least one row
+        self.admitted = True
         self._last_key, self._last_key_attributes = reply.last_key, reply.last_key_attributes
         if self._limited:
             self.limit_left -= reply.scanned_count
@@ -105,13 +110,8 @@ class Page:
         if detail is None:
             return b""
         consistent = request.get("ConsistentRead", False)
-        units = read_units(self._size, consistent)
-        if target.index is None:
-            return consumed_member(target.table, units, detail)
-        if target.local_index:
-            fetched = self._fetched_units * (1.0 if consistent else 0.5)
-            return consumed_member(target.table, fetched, detail, local_indexes={target.index.name: units})
-        return consumed_member(target.table, 0.0, detail, global_indexes={target.index.name: units})
+        cost = page_cost(self._size, self._fetched_units, target.table, target.index, consistent=consistent)
+        return consumed_member(target.table, cost, detail)
 
 
 # --- where a page begins ---

@@ -27,7 +27,7 @@ async def read_range(context: RequestContext, table: Table, query: storage_pb2.Q
         part = storage_pb2.Query()
         part.CopyFrom(query)
         part.start, part.end, part.after = max(start, partition.low), min(end, partition.high), after
-        part.limit, part.max_bytes = page.limit_left, page.bytes_left
+        part.limit, part.max_bytes, part.admitted = page.limit_left, page.bytes_left, page.admitted
         try:
             reply = await executor.call(query_call(context, table, part, partition))
         except PartitionSplitError:

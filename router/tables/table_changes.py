@@ -48,9 +48,10 @@ async def change_table(
 
 def _check_feature_level(before: Table, after: Table, context: RequestContext) -> None:
     """An older process would drop these members, and would not enforce a stream's policy."""
-    if context.catalog.topology.enabled(Feature.TABLE_METADATA):
-        return
-    if (before.recovery_days, before.stream_attachments) != (after.recovery_days, after.stream_attachments):
+    enabled = context.catalog.topology.enabled
+    metadata = (before.recovery_days, before.stream_attachments) != (after.recovery_days, after.stream_attachments)
+    insights = before.insights != after.insights
+    if (metadata and not enabled(Feature.TABLE_METADATA)) or (insights and not enabled(Feature.THROTTLING)):
         raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
 
 

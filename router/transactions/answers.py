@@ -5,29 +5,19 @@ Transactions double the table's units, but not those of indexes (dynoxide's capt
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from typing import Any, Literal
 
 import orjson
 
-from trizone.dynamo.capacity import transactional_read_units, transactional_write_units
+from trizone.cluster.cost import Cost, item_cost, write_cost
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import dump
-from trizone.router.consumed import collection, consumed, units_by_index
+from trizone.router.consumed import collection, consumed
 from trizone.router.transactions.requests import Done, Placed, Replayed, TransactionAction
 
 Kind = Literal["ReadCapacityUnits", "WriteCapacityUnits"]
-
-
-@dataclass(slots=True)
-class _Units:
-    """The capacity consumed on one table."""
-
-    own: float = 0.0
-    local: Counter[str] = field(default_factory=Counter)
-    of_global: Counter[str] = field(default_factory=Counter)
 
 
 def write_capacity(members: Sequence[TransactionAction], outcome: Done | Replayed, detail: str | None) -> bytes:
@@ -36,12 +26,9 @@ def write_capacity(members: Sequence[TransactionAction], outcome: Done | Replaye
         return read_capacity(members, outcome.sizes, detail)
     if detail in (None, "NONE"):
         return b""
-    units: dict[int, _Units] = {}
+    units = defaultdict[int, Cost](Cost)
     for member, write in zip(members, outcome.writes, strict=True):
-        of_table = units.setdefault(member.table.id, _Units())
-        of_table.own += transactional_write_units(write.old_size, write.new_size)
-        of_table.local.update(units_by_index(member.table.local_indexes, write.local_index_units))
-        of_table.of_global.update(units_by_index(member.table.global_indexes, write.global_index_units))
+        units[member.table.id] += write_cost(write, member.table, transactional=True)
     return _member(members, units, "WriteCapacityUnits", detail)
 
 
@@ -49,23 +36,23 @@ def read_capacity(members: Sequence[Placed], sizes: Sequence[int], detail: str |
     """`,"ConsumedCapacity":[…]` of reading items of these sizes in a transaction."""
     if detail in (None, "NONE"):
         return b""
-    units: dict[int, _Units] = {}
+    units = defaultdict[int, Cost](Cost)
     for member, size in zip(members, sizes, strict=True):
-        units.setdefault(member.table.id, _Units()).own += transactional_read_units(size)
+        units[member.table.id] += item_cost(size, transactional=True)
     return _member(members, units, "ReadCapacityUnits", detail)
 
 
-def _member(members: Sequence[Placed], units: Mapping[int, _Units], kind: Kind, detail: str | None) -> bytes:
+def _member(members: Sequence[Placed], units: Mapping[int, Cost], kind: Kind, detail: str | None) -> bytes:
     tables: dict[int, Table] = {member.table.id: member.table for member in members}
     shown = [_shown(table, units[table_id], kind, str(detail)) for table_id, table in tables.items()]
     return b',"ConsumedCapacity":' + orjson.dumps(shown)
 
 
-def _shown(table: Table, units: _Units, kind: Kind, detail: str) -> dict[str, Any]:
-    capacity = consumed(table, units.own, detail, local_indexes=units.local, global_indexes=units.of_global)
+def _shown(table: Table, cost: Cost, kind: Kind, detail: str) -> dict[str, Any]:
+    capacity = consumed(table, cost, detail)
     capacity[kind] = capacity["CapacityUnits"]
     if "Table" in capacity:
-        capacity["Table"][kind] = units.own
+        capacity["Table"][kind] = cost.table
     return capacity
 
 

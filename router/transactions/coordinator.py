@@ -22,6 +22,7 @@ from trizone.cluster.settlement import finish
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progress, unavailable
 from trizone.dynamo.table import Table
+from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.context import RequestContext
 from trizone.router.transactions.requests import (
     Done,
@@ -46,7 +47,7 @@ ATTEMPTS_MAX = 5
 JOIN_SECONDS = 5.0
 """How long a call waits for another one with the same token."""
 JOIN_STEP_SECONDS = 0.05
-_NOT_DONE = ("TransactionCanceledException", "IdempotentParameterMismatchException")
+_NOT_DONE = ("TransactionCanceledException", "IdempotentParameterMismatchException", PROVISIONED_EXCEEDED, THROTTLING)
 """Errors after which nothing was written. After any other the outcome may be unknown."""
 
 

@@ -12,7 +12,7 @@ from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.router.context import RequestContext
-from trizone.router.transactions.requests import Part, Read, judge_reads, parts_of
+from trizone.router.transactions.requests import Part, Read, judge_reads, parts_of, throttled_reads
 
 
 async def read_together(context: RequestContext, reads: Sequence[Read]) -> list[storage_pb2.ItemReply]:
@@ -32,7 +32,10 @@ async def _look(
     context: RequestContext, parts: Sequence[Part[Read]], *, versions_only: bool
 ) -> list[storage_pb2.Reply]:
     replies = []
-    for result in await context.executor.call_all([_call(context, part, versions_only) for part in parts]):
+    results = await context.executor.call_all([_call(context, part, versions_only) for part in parts])
+    if (throttled := throttled_reads(parts, results)) is not None:
+        raise throttled
+    for result in results:
         if isinstance(result, ApiError):
             raise result
         replies.append(result)

@@ -12,10 +12,12 @@ from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.call import StalePlanError
+from trizone.cluster.throttle_wire import error_of
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_canceled, transaction_conflict, unavailable
 from trizone.dynamo.table import Table
+from trizone.dynamo.throttling import ThrottledError
 from trizone.dynamo.values import Item, load
 
 VALIDATION = "ValidationError"
@@ -135,7 +137,13 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
     failures: dict[int, storage_pb2.Failure] = {}
     sizes: dict[int, int] = {}
     errors = []
+    count = sum(len(part.members) for part in parts)
     for part, result in zip(parts, results, strict=True):
+        if (throttled := _throttle_of(result)) is not None:
+            if count == 1:
+                return throttled
+            failures.update((member.index, _as_reason(throttled)) for member in part.members)
+            continue
         if not isinstance(result, ApiError) and result.HasField("failure"):
             # An earlier try executed it, and its result is no longer stored.
             result = ApiError(result.failure.type, result.failure.message, status=500)
@@ -148,7 +156,6 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
             else:
                 writes[member.index] = each.write
                 sizes[member.index] = result.transact.sizes[position]
-    count = sum(len(part.members) for part in parts)
     if failures:
         return _canceled(count, failures)
     if errors:
@@ -167,6 +174,17 @@ def single_round_outcome(
         if not isinstance(result, ApiError) and len(result.transact.results) == len(members):
             return judge([Part(members[0].table, tuple(members))], [result])
     return None
+
+
+def _throttle_of(result: storage_pb2.Reply | ApiError) -> ThrottledError | None:
+    if isinstance(result, ApiError):
+        return result if isinstance(result, ThrottledError) else None
+    return error_of(result.failure) if result.HasField("failure") and result.failure.throttle else None
+
+
+def _as_reason(error: ThrottledError) -> storage_pb2.Failure:
+    """In `CancellationReasons` every throttling text ends with a full stop (API reference)."""
+    return storage_pb2.Failure(type=error.type, message=error.message.removesuffix(".") + ".")
 
 
 def _earlier(results: Iterable[storage_pb2.Reply | ApiError]) -> Replayed | InProgress | ApiError | None:
@@ -207,6 +225,18 @@ def canceled(count: int, reasons: Mapping[int, dict[str, Any]]) -> ApiError:
 
 
 # --- reads ---
+
+
+def throttled_reads(parts: Sequence[Part[Read]], results: Sequence[storage_pb2.Reply | ApiError]) -> ApiError | None:
+    """The error if a part was throttled: the plain exception for a single read, otherwise a cancellation."""
+    count = sum(len(part.members) for part in parts)
+    failures: dict[int, storage_pb2.Failure] = {}
+    for part, result in zip(parts, results, strict=True):
+        if (throttled := _throttle_of(result)) is not None:
+            if count == 1:
+                return throttled
+            failures.update((member.index, _as_reason(throttled)) for member in part.members)
+    return _canceled(count, failures) if failures else None
 
 
 def judge_reads(

@@ -7,10 +7,10 @@ from typing import Any, Protocol, TypeVar
 
 from trizone.cluster.clock import Clock
 from trizone.replication.messages import Entry, Message
+from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.flusher import Flusher
-from trizone.storagenode.replicas.usage import Usages
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.stale_reads import StaleReads
 
@@ -26,7 +26,7 @@ class Host(Protocol[Hosted]):
     flusher: Flusher
     space: DiskSpace
     stale_reads: StaleReads
-    usages: Usages
+    meters: Meters
     is_busy: Callable[[], bool]
     """Whether the load is high enough that long reads must pause between slices."""
 

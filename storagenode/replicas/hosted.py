@@ -49,7 +49,6 @@ class HostedReplica:
     ) -> None:
         self.partition_id = partition_id
         self.table_id = table_id
-        self.usage = host.usages.of(table_id)
         self.replica = replica
         self.store = store
         self.nodes = nodes
@@ -57,6 +56,7 @@ class HostedReplica:
         self.partition = PartitionMachine(
             self.store, item_collection_bytes_max=self._host.item_collection_bytes_max, stale=self._host.stale_reads
         )
+        self.meter = self.partition.items.meter = host.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
         self.dropped = False
         self.led_epoch = 0  # the last epoch in which it led
@@ -120,6 +120,7 @@ class HostedReplica:
         )
         if (birth := self.partition.lineage.birth) is not None:
             self.keys = birth.keys
+        self.partition.items.meter = self.meter
         self._host.changed(self)
         if self.partition.split is not None:
             self._host.sealed(self)
@@ -137,7 +138,8 @@ class HostedReplica:
     def learn(self, table_id: int, nodes: dict[int, int]) -> None:
         """Record replica locations from the catalog. Only the log determines the membership."""
         if table_id != self.table_id:
-            self.table_id, self.usage = table_id, self._host.usages.of(table_id)
+            self.table_id = table_id
+            self.meter = self.partition.items.meter = self._host.meters.of(self.partition_id, table_id)
         self.nodes.update(nodes)
 
     def node_of(self, replica: int) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.followers.regions import Regions
@@ -45,8 +46,10 @@ class ReadHandler:
                 responder.refuse(hosted.not_serving())
                 return
             reply = hosted.partition.get(get)
-            hosted.usage.read(reply, get.consistent)
-            responder.item(reply)
+            if (throttled := hosted.meter.reads.admit(get.key, read_units(reply.size, get.consistent))) is None:
+                responder.item(reply)
+            else:
+                responder.write(throttled)
         elif kind == "transact_get":
             self._transact_get(hosted, request.transact_get, responder)
         elif kind == "query":
@@ -74,11 +77,19 @@ class ReadHandler:
             responder.refuse(hosted.not_serving())
             return
         reply = hosted.partition.transact_get(transact_get)
-        hosted.usage.read_in_transaction(reply)
+        if not transact_get.versions_only:  # the first round has paid for the second
+            pairs = zip(transact_get.gets, reply.reads, strict=True)
+            costs = [(get.key, transactional_read_units(read.item.size)) for get, read in pairs]
+            if (throttled := hosted.meter.reads.admit_all(costs)) is not None:
+                responder.write(throttled)
+                return
         responder.transact_get(reply)
 
     def _query(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
-        query, page = request.query, PartitionPage()
+        query, page, meter = request.query, PartitionPage(), hosted.meter
+        if meter.throttles and (throttled := meter.admit_page(query)) is not None:
+            responder.write(throttled)
+            return
 
         def query_slice() -> bool:
             if (query.consistent or query.from_leader) and not hosted.may_read():
@@ -91,7 +102,7 @@ class ReadHandler:
                 return False
             assert hosted.partition.schema is not None
             reply = reply_of(page, hosted.partition.schema)
-            hosted.usage.queried(reply, query.consistent)
+            meter.charge_page(query, reply)
             responder.query(reply, page.rows)
             return True
 

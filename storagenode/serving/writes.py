@@ -10,7 +10,6 @@ from trizone.dynamo.errors import internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import LogReader
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.usage import is_batch
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.space.pressure import Pressure
@@ -63,7 +62,6 @@ class WriteHandler:
         if isinstance(decision, Propose):
             hosted.payloads.append(decision.payload)
             hosted.answers.expect(position, (responder, decision.reply))
-            hosted.usage.wrote(request, decision.reply)
             return True
         if isinstance(decision, Separately):
             return decision
@@ -71,8 +69,6 @@ class WriteHandler:
             operation_id = decision.operation_id or request.operation_id
             self._tasks.start(self._repeat(hosted, decision.position, operation_id, responder))
             return False
-        if not decision.joined:
-            hosted.usage.answered(decision.reply, batch=is_batch(request))
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False
         if hosted.may_read():

@@ -28,6 +28,9 @@ class Answer(msgspec.Struct, frozen=True):
     after: int
     joined: bool = False
     """The reply belongs to an earlier attempt that is still in flight."""
+    throttled: bool = False
+    attempts: tuple[str, ...] = ()
+    """The HTTP request ids for which a remembered throttle holds. A client's retry has a new one."""
 
 
 class Repeat(msgspec.Struct, frozen=True):

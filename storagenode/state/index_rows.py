@@ -13,6 +13,7 @@ from typing import Final
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
+from trizone.dynamo.capacity import write_units
 from trizone.storagenode.state.decisions import Answer, Propose
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_commands import IndexRowWrite, IndexWriteCommand, encode_index_write
@@ -51,6 +52,8 @@ class IndexRows:
                 old, _ = self._items.current(row.key)
                 rows.append(IndexRowWrite(row.key, row.stored, old.size))
                 self._items.put_row_in_flight(row.key, row.stored or None, position)
+                size = codec.size_of(row.stored) if row.stored else 0
+                self._items.meter.count_index_row(row.key, write_units(old.size, size))
         self._in_flight.put(write.source, position, write.position)
         return Propose(encode_index_write(write.source, write.position, rows), DONE)
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from trizone.dynamo import codec
-from trizone.dynamo.capacity import index_write_units
+from trizone.dynamo import capacity, codec
 from trizone.dynamo.indexes import IndexEntry, IndexProjection
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import load
+from trizone.storagenode.state.metering import IndexRowCosts
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import IndexCount, Store, WriteBatch
 
@@ -32,6 +32,7 @@ class IndexEntries:
 
     def __init__(self, table: Table, indexes: Sequence[Index]) -> None:
         self._projections = tuple([IndexProjection(table, index) for index in indexes])
+        self._tables = [index.table for index in indexes]
         self._absent = Indexed((None,) * len(self._projections), 0)
 
     def of(self, key: bytes, body: bytes | None, size: int) -> Indexed:
@@ -45,6 +46,16 @@ class IndexEntries:
     def of_stored(self, key: bytes, stored: bytes | None) -> Indexed:
         """The entries of an item as it is stored."""
         return self._absent if stored is None else self.of(key, codec.body_of(stored), codec.size_of(stored))
+
+    def row_costs(self, before: Indexed, after: Indexed) -> IndexRowCosts:
+        """The rows that a write changes in global indexes. Their units add up to `write_units`."""
+        rows = []
+        for table, old, new in zip(self._tables, before.entries, after.entries, strict=True):
+            if old is None or new is None or old.key != new.key:
+                rows += [(table, each.key, capacity.write_units(each.size, 0)) for each in (old, new) if each]
+            elif old != new:
+                rows.append((table, new.key, capacity.write_units(old.size, new.size)))
+        return rows
 
 
 class LocalIndexes(IndexEntries):
@@ -91,7 +102,7 @@ def write_units(before: Indexed, after: Indexed) -> list[int]:
     """The write units per index. An unchanged entry is free; a changed index key costs a delete and a put."""
     return [
         int(
-            index_write_units(
+            capacity.index_write_units(
                 0 if old is None else old.size,
                 0 if new is None else new.size,
                 same_key=old is not None and new is not None and old.key == new.key,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo import codec
+from trizone.dynamo import capacity, codec
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.errors import ApiError, item_collection_too_large
 from trizone.dynamo.regions import is_global
@@ -19,6 +19,7 @@ from trizone.storagenode.state.indexes import (
     write_units,
 )
 from trizone.storagenode.state.item_collections import ItemCollections
+from trizone.storagenode.state.metering import UNMETERED, IndexRowCosts, WriteCost
 from trizone.storagenode.state.transaction_marks import Marks
 from trizone.storagenode.state.writes import (
     Changed,
@@ -29,10 +30,11 @@ from trizone.storagenode.storage.store import Store
 
 
 class WriteEffect(msgspec.Struct, frozen=True):
-    """A change's reply, and the growth of its item collection in bytes (0 without a collection)."""
+    """A change's reply, the growth of its item collection in bytes (0 without a collection), and its cost."""
 
     reply: storage_pb2.WriteReply
     growth: int
+    cost: WriteCost
 
 
 class Items:
@@ -40,6 +42,7 @@ class Items:
 
     def __init__(self, store: Store, item_collection_bytes_max: int) -> None:
         self._store = store
+        self.meter = UNMETERED
         self.in_flight = InFlightMaps()
         self.marks = Marks(store, self.in_flight)
         self.collections = ItemCollections(store, self.in_flight, item_collection_bytes_max)
@@ -65,19 +68,36 @@ class Items:
         return OldItem(self.applied_row(key)), 0
 
     def effect(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect | ApiError:
-        """The reply and collection growth of a change, or an error if the item collection is full."""
-        reply = storage_pb2.WriteReply(attributes=changed.attributes, old_size=old.size, new_size=changed.size)
+        """The effect of a client's change, or an error if the item collection is full."""
+        effect = self._measure(key, old, changed)
+        if self.local_indexes is not None:
+            if not self.collections.may_grow(key, effect.growth):
+                return item_collection_too_large()
+            effect.reply.collection_size = self.collections.size(key) + effect.growth
+        return effect
+
+    def charge_promised(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect:
+        """Charge a change that no limit may refuse, and return its effect."""
+        effect = self._measure(key, old, changed)
+        self.meter.charge_promised(effect.cost)
+        return effect
+
+    def _measure(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect:
+        old_size, growth = old.size, 0
+        reply = storage_pb2.WriteReply(attributes=changed.attributes, old_size=old_size, new_size=changed.size)
+        units = capacity.write_units(old_size, changed.size)
+        index_rows: IndexRowCosts = ()
         if self._global_indexes is not None:
-            reply.global_index_units.extend(write_units(*_indexed(self._global_indexes, key, old, changed)))
-        if self.local_indexes is None:
-            return WriteEffect(reply, 0)
-        before, after = _indexed(self.local_indexes, key, old, changed)
-        growth = after.size - before.size
-        if not self.collections.may_grow(key, growth):
-            return item_collection_too_large()
-        reply.local_index_units.extend(write_units(before, after))
-        reply.collection_size = self.collections.size(key) + growth
-        return WriteEffect(reply, growth)
+            before, after = _indexed(self._global_indexes, key, old, changed)
+            reply.global_index_units.extend(write_units(before, after))
+            if self.meter.throttles:
+                index_rows = self._global_indexes.row_costs(before, after)
+        if self.local_indexes is not None:
+            before, after = _indexed(self.local_indexes, key, old, changed)
+            growth, local_units = after.size - before.size, write_units(before, after)
+            reply.local_index_units.extend(local_units)
+            units += sum(local_units)
+        return WriteEffect(reply, growth, WriteCost(key, units, index_rows))
 
     def growth(self, key: bytes, old: OldItem, changed: Changed) -> int:
         """By how many bytes a change makes the item collection grow; 0 where there is none."""

@@ -7,11 +7,21 @@ from typing import TypeAlias
 
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import write_units
 from trizone.storagenode.state.decisions import Answer, Propose, Separately
 from trizone.storagenode.state.deduplication import Deduplication
 from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.metering import UNMETERED, WriteMeter
 from trizone.storagenode.state.transaction_tokens import TokenRow, Tokens
-from trizone.storagenode.state.write_results import WriteDecision, any_failed, reply_of_all, resting_on_all, result_of
+from trizone.storagenode.state.write_results import (
+    WriteDecision,
+    admit_transaction,
+    costs_of,
+    count_failures,
+    reply_of_all,
+    resting_on_all,
+    result_of,
+)
 from trizone.storagenode.state.writes import Changed, OldItem, Outcome, Unchanged, decide_action
 from trizone.storagenode.state.writes_command import WritesCommand, encode_writes
 
@@ -52,16 +62,22 @@ class MultiWrites:
         outcomes = self._outcomes(writes, found, separable=bool(operation_ids))
         if outcomes is None:
             return Separately()
-        members = zip(keys, found, outcomes, strict=True)
+        members, meter = zip(keys, found, outcomes, strict=True), UNMETERED if writes.unmetered else items.meter
+        staged: _Staged | None
         if atomic:
             decided = list(self._results(members))
-            if any_failed(decided):
-                return Answer(reply_of_all(decided), resting_on_all(decided))
-            rows, reply, resting_on = self._stage(decided, stamp, position)
+            if (refused := admit_transaction(meter, decided)) is not None:
+                return refused
+            staged = self._stage(decided, UNMETERED, stamp, position)
         elif self._sizes_suffice(keys, outcomes[len(writes.sizes) :]):
-            rows, reply, resting_on = self._stage_plain(members, stamp, position)
+            staged = self._stage_plain(keys, found, outcomes, meter, stamp, position, separable=bool(operation_ids))
+        elif meter.throttles and operation_ids:
+            staged = self._stage_if_covered(list(members), meter, stamp, position)
         else:
-            rows, reply, resting_on = self._stage(self._results(members), stamp, position)
+            staged = self._stage(self._results(members), meter, stamp, position)
+        if staged is None:  # near a limit, each write needs its own admission
+            return Separately()
+        rows, reply, resting_on = staged
         if not rows and not atomic:
             self._deduplication.answered_each(operation_ids, reply, resting_on)
             return Answer(reply, resting_on)
@@ -101,27 +117,47 @@ class MultiWrites:
         """Evaluated lazily, so that each write sees the item collection after those staged before it."""
         return (result_of(self._items, key, old, outcome, since) for key, (old, since), outcome in members)
 
-    def _stage(self, decisions: Iterable[WriteDecision], stamp: int, position: int) -> _Staged:
-        """Put the successful changes in flight."""
+    def _stage_if_covered(self, members: _Members, meter: WriteMeter, stamp: int, position: int) -> _Staged | None:
+        decided = list(self._results(members))
+        if not meter.covers(costs_of(decided)):
+            return None
+        has_collections = self._items.local_indexes is not None
+        return self._stage(self._results(members) if has_collections else decided, meter, stamp, position)
+
+    def _stage(self, decisions: Iterable[WriteDecision], meter: WriteMeter, stamp: int, position: int) -> _Staged:
+        """Put the successful changes in flight, and charge them."""
         rows, decided = [], []
         for each in decisions:
             decided.append(each)
             if isinstance(each.outcome, Changed):
                 stored = self._items.put_in_flight(each.key, each.outcome, each.growth, stamp, position)
                 rows.append((each.key, stored, each.old.size))
+        if meter is not UNMETERED:
+            meter.charge(costs_of(decided))
+            count_failures(meter, decided)
         return rows, reply_of_all(decided), 0 if rows else resting_on_all(decided)
 
-    def _stage_plain(self, members: _Members, stamp: int, position: int) -> _Staged:
-        """Like `_stage`, without the cost of a result message for each write."""
+    def _stage_plain(
+        self,
+        keys: list[bytes],
+        found: list[tuple[OldItem, int]],
+        outcomes: list[Outcome],
+        meter: WriteMeter,
+        stamp: int,
+        position: int,
+        *,
+        separable: bool,
+    ) -> _Staged | None:
+        """Like `_stage_if_covered`, without the cost of a result message for each write."""
+        old_sizes = [old.size for old, _ in found]
+        new_sizes = [each.size if isinstance(each, Changed) else 0 for each in outcomes]  # else a needless delete
+        if not meter.charge_plain(keys, list(map(write_units, old_sizes, new_sizes)), if_covered=separable):
+            return None
         put_in_flight = self._items.put_in_flight
-        rows, old_sizes, new_sizes, resting_on = [], [], [], 0
-        for key, (old, since), outcome in members:
-            old_size = new_size = old.size
-            if isinstance(outcome, Changed):
-                new_size = outcome.size
-                rows.append((key, put_in_flight(key, outcome, 0, stamp, position), old_size))
-            else:
-                resting_on = max(resting_on, since)
-            old_sizes.append(old_size)
-            new_sizes.append(new_size)
+        rows = [
+            (key, put_in_flight(key, outcome, 0, stamp, position), old_size)
+            for key, outcome, old_size in zip(keys, outcomes, old_sizes, strict=True)
+            if isinstance(outcome, Changed)
+        ]
+        resting_on = 0 if rows else max(since for _, since in found)
         return rows, storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=new_sizes), resting_on

@@ -33,6 +33,7 @@ from trizone.storagenode.state.indexes import (
 from trizone.storagenode.state.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.items import Items, WriteEffect
 from trizone.storagenode.state.lineage import load_lineage
+from trizone.storagenode.state.metering import CONFLICT, UNMETERED
 from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
@@ -40,6 +41,7 @@ from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.transactions import Transactions
+from trizone.storagenode.state.write_results import unwritten_cost
 from trizone.storagenode.state.writes import (
     Changed,
     Outcome,
@@ -129,7 +131,9 @@ class PartitionMachine:
         if kind == "finish":  # not deduplicated: its effect depends on earlier entries, so a repeat may matter
             return self._transactions.decide(request, wall_ms, position)
         if (
-            answered := self.deduplication.unwritten.find(request.operation_id, self._store.applied().position)
+            answered := self.deduplication.unwritten.find(
+                request.operation_id, self._store.applied().position, request.request_id
+            )
         ) is not None:
             return answered
         if kind == "writes":
@@ -144,12 +148,14 @@ class PartitionMachine:
         else:
             decision = self._decide_single(request, kind, wall_ms, position)
         if isinstance(decision, Answer):
-            self.deduplication.unwritten.add(request.operation_id, decision)
+            self.deduplication.unwritten.add(request.operation_id, decision, request.request_id)
         return decision
 
     def _decide_single(self, request: storage_pb2.Request, kind: str, wall_ms: int, position: int) -> Propose | Answer:
         key: bytes = getattr(request, kind).key
+        meter = UNMETERED if request.unmetered else self.items.meter
         if self.items.marks and (conflict := self._transactions.conflict(key)) is not None:
+            meter.count_failure(CONFLICT)
             return conflict
         old, resting_on = self.items.current(key)
         if kind == "put":
@@ -162,8 +168,14 @@ class PartitionMachine:
             effect = self.items.effect(key, old, outcome)
             if isinstance(effect, ApiError):
                 return Answer(failure(effect, old.size), self.items.collections.rests_on(key))
+            if (throttled := meter.admit(effect.cost)) is not None:
+                return Answer(throttled, 0, throttled=True)
             return self._propose(request.operation_id, key, outcome, effect, self.items.next_stamp(wall_ms), position)
+        cost = unwritten_cost(key, old, outcome.error if isinstance(outcome, Refused) else None)
+        if cost is not None and (throttled := meter.admit(cost)) is not None:
+            return Answer(throttled, 0, throttled=True)
         if isinstance(outcome, Refused):
+            meter.count_failure(outcome.error.type)
             return Answer(failure(outcome.error, old.size), resting_on)
         reply = storage_pb2.WriteReply(attributes=outcome.attributes, old_size=old.size)
         if self.items.local_indexes is not None:
@@ -183,7 +195,7 @@ class PartitionMachine:
         if time is None or not is_expired(time, wall_ms // 1000):
             return None
         deleted = Changed(None, 0, b"")
-        effect = WriteEffect(storage_pb2.WriteReply(old_size=old.size), self.items.growth(key, old, deleted))
+        effect = self.items.charge_promised(key, old, deleted)
         return self._propose(
             0, key, deleted, effect, self.items.next_stamp(wall_ms), position, codec.WRITTEN_BY_SERVICE
         )

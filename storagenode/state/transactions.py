@@ -25,9 +25,9 @@ from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.transaction_tokens import Tokens
 from trizone.storagenode.state.write_results import (
     WriteDecision,
+    admit_transaction,
     any_failed,
     reply_of_all,
-    resting_on_all,
     result_of,
 )
 from trizone.storagenode.state.writes import (
@@ -77,11 +77,11 @@ class Transactions:
         if (earlier := self.tokens.earlier_answer(prepare.transaction, prepare.payload, stamp)) is not None:
             return earlier
         decided = [self._decide(action) for action in prepare.actions]
+        if any_failed(decided) and (other := self._other_attempt(prepare.transaction, decided)) is not None:
+            return other
+        if (refused := admit_transaction(self._items.meter, decided)) is not None:
+            return refused
         reply = reply_of_all(decided)
-        if any_failed(decided):
-            if (other := self._other_attempt(prepare.transaction, decided)) is not None:
-                return other
-            return Answer(reply, resting_on_all(decided))
         items = tuple([_marked(each) for each in decided])
         for key, on_commit, old_size, size, body in items:
             mark = Mark(prepare.transaction, prepare.attempt, stamp, on_commit, old_size, size, body)

@@ -17,6 +17,8 @@ from trizone.storagenode.state.decisions import Answer
 GENERATION_ANSWERS: Final = 4_096
 GENERATION_BYTES: Final = 1 << 20
 """The count and byte limits of each of the two generations. Bytes matter because replies may contain items."""
+ATTEMPTS_KEPT: Final = 10
+"""Of one throttled operation; the most that an AWS SDK makes by default."""
 
 
 class UnwrittenAnswers:
@@ -27,9 +29,11 @@ class UnwrittenAnswers:
         self._older: dict[int, Answer] = {}
         self._bytes = 0
 
-    def find(self, operation_id: int, applied: int) -> Answer | None:
+    def find(self, operation_id: int, applied: int, request_id: str = "") -> Answer | None:
         """The cached reply to this operation. It need not wait for entries up to `applied`."""
         known = self._current.get(operation_id) or self._older.get(operation_id)
+        if known is not None and known.throttled:
+            return known if request_id and request_id in known.attempts else None
         if known is None or known.after > applied:
             return known
         return Answer(known.reply, 0)
@@ -38,10 +42,14 @@ class UnwrittenAnswers:
         """Whether any of these operations had an answer."""
         return not (self._current.keys().isdisjoint(operation_ids) and self._older.keys().isdisjoint(operation_ids))
 
-    def add(self, operation_id: int, answer: Answer) -> None:
+    def add(self, operation_id: int, answer: Answer, request_id: str = "") -> None:
         """Cache an operation's reply. Id 0 means no operation."""
         if not operation_id:
             return
+        if answer.throttled:
+            known = self._current.get(operation_id) or self._older.get(operation_id)
+            earlier = known.attempts[1 - ATTEMPTS_KEPT :] if known else ()
+            answer = Answer(answer.reply, 0, throttled=True, attempts=(*earlier, request_id))
         size = answer.reply.ByteSize()
         if len(self._current) >= GENERATION_ANSWERS or self._bytes + size > GENERATION_BYTES:
             self._older, self._current, self._bytes = self._current, {}, 0

@@ -7,9 +7,11 @@ from collections.abc import Sequence
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError, transaction_conflict
-from trizone.storagenode.state.decisions import failure
+from trizone.storagenode.state.decisions import Answer, failure
 from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.metering import CONDITION_FAILED, WriteCost, WriteMeter
 from trizone.storagenode.state.writes import Changed, OldItem, Outcome, Refused, Unchanged
 
 
@@ -22,6 +24,7 @@ class WriteDecision(msgspec.Struct, frozen=True):
     growth: int
     result: storage_pb2.ActionResult
     resting_on: int
+    cost: WriteCost | None
 
     @property
     def size(self) -> int:
@@ -32,7 +35,7 @@ class WriteDecision(msgspec.Struct, frozen=True):
 def refuse(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> WriteDecision:
     """The write fails with this error."""
     result = storage_pb2.ActionResult(failure=failure(error, old.size))
-    return WriteDecision(key, old, Refused(error), 0, result, resting_on)
+    return WriteDecision(key, old, Refused(error), 0, result, resting_on, unwritten_cost(key, old, error))
 
 
 def result_of(items: Items, key: bytes, old: OldItem, outcome: Outcome, resting_on: int) -> WriteDecision:
@@ -44,11 +47,15 @@ def result_of(items: Items, key: bytes, old: OldItem, outcome: Outcome, resting_
         return refuse(key, old, outcome.error, resting_on)
     if isinstance(outcome, Unchanged):
         reply = storage_pb2.WriteReply(old_size=old.size, new_size=old.size)
-        return WriteDecision(key, old, outcome, 0, storage_pb2.ActionResult(write=reply), resting_on)
+        return WriteDecision(
+            key, old, outcome, 0, storage_pb2.ActionResult(write=reply), resting_on, unwritten_cost(key, old)
+        )
     effect = items.effect(key, old, outcome)
     if isinstance(effect, ApiError):
         return refuse(key, old, effect, resting_on)
-    return WriteDecision(key, old, outcome, effect.growth, storage_pb2.ActionResult(write=effect.reply), resting_on)
+    return WriteDecision(
+        key, old, outcome, effect.growth, storage_pb2.ActionResult(write=effect.reply), resting_on, effect.cost
+    )
 
 
 def reply_of_all(decided: Sequence[WriteDecision]) -> storage_pb2.TransactReply:
@@ -64,3 +71,36 @@ def any_failed(decided: Sequence[WriteDecision]) -> bool:
 def resting_on_all(decided: Sequence[WriteDecision]) -> int:
     """The last position that any of the results depends on."""
     return max(each.resting_on for each in decided)
+
+
+def unwritten_cost(key: bytes, old: OldItem, error: ApiError | None = None) -> WriteCost | None:
+    """The cost of a write that changes nothing. Of the failures, DynamoDB charges only a failed condition."""
+    return WriteCost(key, write_units(old.size, 0)) if error is None or error.type == CONDITION_FAILED else None
+
+
+def costs_of(decided: Sequence[WriteDecision]) -> list[WriteCost]:
+    """The costs of independent writes."""
+    return [each.cost for each in decided if each.cost is not None]
+
+
+def count_failures(meter: WriteMeter, decided: Sequence[WriteDecision]) -> None:
+    """Count the writes that fail."""
+    for each in decided:
+        if isinstance(each.outcome, Refused):
+            meter.count_failure(each.outcome.error.type)
+
+
+def admit_transaction(meter: WriteMeter, decided: Sequence[WriteDecision]) -> Answer | None:
+    """Charge a partition's part of a transaction for both phases. Returns the answer if it fails or is throttled."""
+    if failed := [each for each in decided if isinstance(each.outcome, Refused)]:
+        costs = costs_of(failed)
+    else:
+        costs = [
+            WriteCost(cost.key, cost.units + write_units(each.size, 0), cost.index_rows)
+            for each in decided
+            if (cost := each.cost) is not None
+        ]
+    if (throttled := meter.admit_all(costs)) is not None:
+        return Answer(throttled, 0, throttled=True)
+    count_failures(meter, failed)
+    return Answer(reply_of_all(decided), resting_on_all(decided)) if failed else None

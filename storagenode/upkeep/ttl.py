@@ -115,5 +115,5 @@ def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:
         if decision is not None:
             hosted.payloads.append(decision.payload)
             hosted.answers.expect(position)  # later replies may depend on this entry
-            hosted.usage.items_expired += 1
+            hosted.meter.usage.items_expired += 1
     hosted.propose_gathered()

@@ -3,7 +3,6 @@
 import pytest
 
 from trizone.dynamo import capacity
-from trizone.dynamo.capacity import TokenBucket
 
 
 @pytest.mark.parametrize(
@@ -40,41 +39,3 @@ def test_an_index_charges_by_the_change_of_its_entry(
     old: int, new: int, same_key: bool, changed: bool, units: float
 ) -> None:
     assert capacity.index_write_units(old, new, same_key=same_key, changed=changed) == units
-
-
-def test_a_bucket_starts_full_and_refills_to_its_capacity() -> None:
-    bucket = TokenBucket(rate=10, capacity=30, now=100.0)
-    assert bucket.try_take(30, now=100.0)
-    assert not bucket.try_take(1, now=100.0)
-    assert bucket.try_take(5, now=100.5)
-    assert bucket.tokens(now=200.0) == 30
-
-
-def test_a_refused_cost_takes_nothing() -> None:
-    bucket = TokenBucket(rate=1, capacity=10, now=0.0)
-    assert not bucket.try_take(11, now=0.0)
-    assert bucket.try_take(10, now=0.0)
-
-
-def test_debt_is_paid_before_anything_is_admitted() -> None:
-    bucket = TokenBucket(rate=10, capacity=10, now=0.0)
-    bucket.take(30, now=0.0)
-    assert bucket.tokens(now=0.0) == -20
-    assert not bucket.try_take(1, now=2.0)
-    assert bucket.try_take(1, now=2.25)
-
-
-def test_a_clock_that_stands_or_runs_back_gives_nothing() -> None:
-    bucket = TokenBucket(rate=10, capacity=10, now=5.0)
-    bucket.take(10, now=5.0)
-    assert bucket.tokens(now=4.0) == 0
-    assert bucket.tokens(now=5.5) == 5
-
-
-def test_a_new_rate_counts_from_its_change() -> None:
-    bucket = TokenBucket(rate=10, capacity=100, now=0.0)
-    bucket.take(100, now=0.0)
-    bucket.set_rate(20, 40, now=1.0)
-    assert bucket.tokens(now=1.0) == 10
-    assert bucket.tokens(now=2.0) == 30
-    assert bucket.tokens(now=9.0) == 40

@@ -60,6 +60,41 @@ TABLE = Board(
             ),
         ),
         (
+            "Throttling",
+            (
+                Panel(
+                    "Throttle events",
+                    "Per second, by direction, cause and global index (ReadThrottleEvents, WriteThrottleEvents).",
+                    (
+                        Query(
+                            "sum by (direction, cause, index)"
+                            f" (rate(trizone_storagenode_table_throttle_events_total{_OF_TABLE}[$__rate_interval]))"
+                            " or on () vector(0)",
+                            "{{direction}} {{cause}} {{index}}",
+                        ),
+                    ),
+                ),
+                Panel(
+                    "Throttled requests",
+                    "Per second, by operation (ThrottledRequests).",
+                    (
+                        Query(
+                            "sum by (operation)"
+                            f" (rate(trizone_router_table_throttled_requests_total{_OF_TABLE}[$__rate_interval]))",
+                            "{{operation}}",
+                        ),
+                    ),
+                    unit="reqps",
+                ),
+                Panel(
+                    "Hottest key's share",
+                    "Of each partition's load. The command trizone table hot names the keys.",
+                    (Query(f"trizone_autoadmin_partition_hottest_key_ratio{_OF_TABLE}", "{{partition}} {{index}}"),),
+                    unit="percentunit",
+                ),
+            ),
+        ),
+        (
             "Capacity",
             (
                 Panel(

@@ -1,0 +1,72 @@
+"""What a request costs, as a value.
+
+A partition's leader measures a request once, and its reply carries the result: the item's sizes and each index's units.
+The leader charges these to buckets, metrics and load (`WriteCost`); routers turn them into a `Cost` here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import read_units, transactional_read_units, transactional_write_units, write_units
+from trizone.dynamo.table import Index, Table
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """Capacity units of a table, and of its indexes by name. Indexes that charge nothing are left out."""
+
+    table: float = 0.0
+    local_indexes: Mapping[str, float] = {}
+    global_indexes: Mapping[str, float] = {}
+
+    @property
+    def total(self) -> float:
+        """The units of the table and all indexes."""
+        return self.table + sum(self.local_indexes.values()) + sum(self.global_indexes.values())
+
+    def __add__(self, other: Cost) -> Cost:
+        local = _added(self.local_indexes, other.local_indexes)
+        return Cost(self.table + other.table, local, _added(self.global_indexes, other.global_indexes))
+
+
+FREE = Cost()
+
+
+def item_cost(size: int, *, consistent: bool = True, transactional: bool = False) -> Cost:
+    """The cost of reading one item."""
+    return Cost(transactional_read_units(size) if transactional else read_units(size, consistent))
+
+
+def page_cost(size: int, fetched_units: int, table: Table, index: Index | None, *, consistent: bool) -> Cost:
+    """The cost of a page of Query or Scan. `size` is summed over partitions, so splits keep the rounding."""
+    units = read_units(size, consistent)
+    if index is None:
+        return Cost(units)
+    if index in table.local_indexes:
+        return Cost(page_units(size, fetched_units, consistent) - units, local_indexes={index.name: units})
+    return Cost(global_indexes={index.name: units})
+
+
+def page_units(size: int, fetched_units: int, consistent: bool) -> float:
+    """The total of `page_cost`."""
+    return read_units(size, consistent) + (fetched_units if consistent else fetched_units / 2)
+
+
+def write_cost(reply: storage_pb2.WriteReply, table: Table, *, transactional: bool = False) -> Cost:
+    """The cost of one write. A transaction doubles the table's units, but not those of indexes."""
+    return Cost(
+        (transactional_write_units if transactional else write_units)(reply.old_size, reply.new_size),
+        _by_name(table.local_indexes, reply.local_index_units),
+        _by_name(table.global_indexes, reply.global_index_units),
+    )
+
+
+def _by_name(indexes: Sequence[Index], units: Sequence[int]) -> dict[str, float]:
+    return {index.name: float(of_index) for index, of_index in zip(indexes, units, strict=False) if of_index}
+
+
+def _added(first: Mapping[str, float], second: Mapping[str, float]) -> Mapping[str, float]:
+    return {**first, **{name: first.get(name, 0.0) + units for name, units in second.items()}} if second else first

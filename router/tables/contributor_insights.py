@@ -1,0 +1,89 @@
+"""The Contributor Insights setting of tables and global indexes. Hot keys are tracked whatever it says.
+
+Rules and texts: the API reference and recorded DynamoDB responses.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from trizone.dynamo.errors import resource_not_found, validation
+from trizone.dynamo.table import Index, Insights, Table
+
+ALL_KEYS: Final = "ACCESSED_AND_THROTTLED_KEYS"
+TRANSITION_SECONDS: Final = 1.0
+"""How long the status is ENABLING or DISABLING, so that code which waits for it is exercised."""
+RULE_NAME_MAX: Final = 128
+
+
+def find_index(table: Table, name: str | None) -> Index | None:
+    """The global index of this name; None without a name. Raises `ResourceNotFoundException`."""
+    index = next((each for each in table.global_indexes if each.name == name), None)
+    if name is not None and index is None:
+        raise resource_not_found(f"Requested resource not found: Index: {name} not found for table: {table.name}")
+    return index
+
+
+def status_of(table: Table, index: Index | None, now: float) -> str:
+    """The `ContributorInsightsStatus`. `now` is in seconds since the epoch."""
+    setting = _setting(table, index)
+    if setting is None:
+        return "DISABLED"
+    if now - setting.changed < TRANSITION_SECONDS:
+        return "ENABLING" if setting.enabled else "DISABLING"
+    return "ENABLED" if setting.enabled else "DISABLED"
+
+
+def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
+    """The table after an UpdateContributorInsights request. Raises ApiError."""
+    index = find_index(table, body.get("IndexName"))
+    enable, before = body["ContributorInsightsAction"] == "ENABLE", _setting(table, index) or Insights(False, "", 0)
+    if not enable and status_of(table, index, now) == "ENABLING":
+        raise validation(
+            "Table or Index is not in a valid state to update Key Access Insights: "
+            "ContributorInsights Status must be ENABLED or FAILED to perform DISABLE operation."
+        )
+    mode = body.get("ContributorInsightsMode", ALL_KEYS) if enable else before.mode
+    if (enable, mode) == (before.enabled, before.mode):
+        return table
+    ids = {table.id, *(each.table for each in table.global_indexes)}
+    settings = {each: setting for each, setting in table.insights.items() if each in ids}
+    settings[index.table if index else table.id] = Insights(enable, mode, now)
+    return msgspec.structs.replace(table, insights=settings)
+
+
+def summary(table: Table, index: Index | None, now: float) -> dict[str, Any]:
+    """A `ContributorInsightsSummary`."""
+    status, setting = status_of(table, index, now), _setting(table, index)
+    shown = {"TableName": table.name, "ContributorInsightsStatus": status}
+    if index is not None:
+        shown["IndexName"] = index.name
+    if setting is not None and status != "DISABLED":
+        shown["ContributorInsightsMode"] = setting.mode
+    return shown
+
+
+def description(table: Table, index: Index | None, now: float) -> dict[str, Any]:
+    """The response of DescribeContributorInsights."""
+    shown, setting = summary(table, index, now), _setting(table, index)
+    if setting is not None:
+        shown["LastUpdateDateTime"] = round(setting.changed, 3)
+        if setting.enabled:
+            shown["ContributorInsightsRuleList"] = _rule_names(table, index, setting)
+    return shown
+
+
+def _setting(table: Table, index: Index | None) -> Insights | None:
+    return table.insights.get(index.table if index else table.id)
+
+
+def _rule_names(table: Table, index: Index | None, setting: Insights) -> list[str]:
+    """PK and SK stand for partition key and sort key, C and T for accessed and throttled."""
+    resource, time = f"{table.name}-{index.name}" if index else table.name, f"-{int(setting.changed * 1000)}"
+    return [
+        f"DynamoDBContributorInsights-{key}{kind}-{resource}"[: RULE_NAME_MAX - len(time)] + time
+        for kind in ("CT" if setting.mode == ALL_KEYS else "T")
+        for key in (("PK", "SK") if (index or table).keys.range else ("PK",))
+    ]

@@ -1,0 +1,1 @@
+"""Counts the capacity units of requests, and throttles them by token buckets (docs/throttling.md)."""

@@ -1,0 +1,98 @@
+"""Token buckets: a partition's own, and those that nodes share under budgets from auto-admin. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from trizone.cluster.wire import admission_pb2
+from trizone.dynamo.throughput_limits import Limit
+
+PROMISED_DEBT_SECONDS = 1.0
+"""The most debt that unrefusable writes leave, so that clients are served again soon after a backlog is cleared."""
+
+
+class Bucket:
+    """A token bucket that admits while it is positive and may go into debt. Times are seconds of one clock.
+
+    It stores only the time at which its balance is zero, so `now > bucket.empty_at` is the whole admission check.
+
+    A shared bucket estimates the balance of the whole cluster: with a share of a third, each unit spent here counts
+    three times. It has a `name`, and calls `on_use` at its first use after each report.
+    """
+
+    __slots__ = (
+        "_burst_seconds", "_consumed", "_on_use", "_refused", "_seconds_per_unit", "_share",
+        "empty_at", "has_budget", "limit", "name",
+    )  # fmt: skip
+
+    def __init__(
+        self, limit: Limit, seconds: float, now: float, name: str = "", on_use: Callable[[Bucket], None] | None = None
+    ) -> None:
+        """The bucket starts with `seconds` of its rate."""
+        self.name = name
+        self.limit = limit
+        self.empty_at = now - seconds
+        self.has_budget = False
+        self._burst_seconds = limit.burst_seconds
+        self._on_use = on_use
+        self._consumed = self._refused = 0.0
+        self.set_share(1.0)
+
+    def balance(self, now: float) -> float:
+        """The units in the bucket; negative in debt."""
+        return min(now - self.empty_at, self._burst_seconds) * self.limit.rate
+
+    def covers(self, units: float, now: float) -> bool:
+        """Whether this node can spend `units` without debt."""
+        seconds = units * self._seconds_per_unit
+        return seconds <= now - self.empty_at and seconds <= self._burst_seconds
+
+    def spend(self, units: float, now: float) -> None:
+        """Take units, into debt if need be."""
+        if now - self.empty_at > self._burst_seconds:
+            self.empty_at = now - self._burst_seconds
+        self.empty_at += units * self._seconds_per_unit
+        if not self._consumed and self._on_use:
+            self._on_use(self)
+        self._consumed += units
+
+    def spend_promised(self, units: float, now: float) -> None:
+        """Take the units of a write that cannot be refused."""
+        room = (min(now - self.empty_at, self._burst_seconds) + PROMISED_DEBT_SECONDS) / self._seconds_per_unit
+        if room > 0:
+            self.spend(min(units, room), now)
+
+    def refuse(self, units: float) -> None:
+        """Record unmet demand, which raises this node's next share."""
+        if not self._refused and self._on_use:
+            self._on_use(self)
+        self._refused += units
+
+    def set_limit(self, limit: Limit, now: float) -> None:
+        """Change the limit. The balance or debt stays."""
+        self.empty_at = now - self.balance(now) / limit.rate
+        self.limit, self._burst_seconds = limit, limit.burst_seconds
+        self.set_share(self._share)
+
+    def set_share(self, share: float) -> None:
+        """Set the fraction of balance and rate that this node may spend."""
+        self._share, self._seconds_per_unit = share, 1 / (self.limit.rate * share)
+
+    def report(self, now: float) -> admission_pb2.BucketUsage:
+        """The usage since the last report."""
+        consumed, refused, self._consumed, self._refused = self._consumed, self._refused, 0.0, 0.0
+        assumed_elsewhere = consumed / self._share - consumed  # the other nodes report what they really spent
+        return admission_pb2.BucketUsage(
+            name=self.name,
+            rate=self.limit.rate,
+            burst_seconds=self._burst_seconds,
+            consumed=consumed,
+            refused=refused,
+            balance=self.balance(now) + assumed_elsewhere,
+        )
+
+    def follow(self, budget: admission_pb2.Budget, reported_at: float) -> None:
+        """Adopt the answer to the last report. It holds until the next answer, however long that takes."""
+        self.has_budget = True
+        self.set_share(budget.share)
+        self.empty_at = reported_at - budget.balance / self.limit.rate + self._consumed * self._seconds_per_unit

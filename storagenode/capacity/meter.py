@@ -1,0 +1,146 @@
+"""Charges and throttles the requests of one partition. Pure.
+
+The leader of a table's partition also charges the buckets of the global indexes that a write changes. So an index
+throttles the write before it is promised, and the index's own partitions accept every row.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from random import Random
+
+from trizone.cluster.cost import page_units
+from trizone.cluster.wire import admission_pb2, storage_pb2
+from trizone.storagenode.capacity.buckets import Bucket
+from trizone.storagenode.capacity.gate import Gate
+from trizone.storagenode.capacity.sampling import KeySampler
+from trizone.storagenode.capacity.usage import Usage
+from trizone.storagenode.state.metering import CONDITION_FAILED, CONFLICT, WriteCost, WriteMeter
+
+
+class PartitionMeter(WriteMeter):
+    """`index_gate(table, row key)` finds the write gate of a global index's partition, if the catalog has it."""
+
+    def __init__(
+        self,
+        partition: int,
+        table: int,
+        usage: Usage,
+        now: Callable[[], float],
+        random: Random,
+        on_use: Callable[[PartitionMeter], None],
+        index_gate: Callable[[int, bytes], Gate | None],
+    ) -> None:
+        self.partition, self.table, self.usage = partition, table, usage
+        self._now = now
+        self._index_gate = index_gate
+        self._throttled_keys = KeySampler(random)
+        self.reads = Gate(usage.reads, self._throttled_keys, now, random, lambda: on_use(self))
+        self.writes = Gate(usage.writes, self._throttled_keys, now, random, lambda: on_use(self))
+        self._page_units = 1.0
+
+    def admit_page(self, query: storage_pb2.Query) -> storage_pb2.Failure | None:
+        """The failure that throttles a page before it is read. The last page's cost stands in for its own."""
+        bucket = self.reads.exhausted()
+        if bucket is None or query.admitted or query.unmetered:
+            return None
+        return self.reads.refuse(bucket, query.after or query.start, self._page_units)
+
+    def charge_page(self, query: storage_pb2.Query, reply: storage_pb2.QueryReply) -> None:
+        """Charge a page, under the key at which it began."""
+        if not query.unmetered:
+            self._page_units = page_units(reply.size, reply.fetched_units, query.consistent)
+            self.reads.charge(query.after or query.start, self._page_units)
+            self.usage.returned_items += reply.count
+
+    def admit(self, cost: WriteCost) -> storage_pb2.Failure | None:
+        """See `WriteMeter`."""
+        return self.admit_all((cost,)) if cost.index_rows else self.writes.admit(cost.key, cost.units)
+
+    def admit_all(self, costs: Sequence[WriteCost]) -> storage_pb2.Failure | None:
+        """See `WriteMeter`."""
+        if self.throttles:
+            now, charges = self._now(), self._charges(costs)
+            for gate, key, units in charges:
+                for bucket in gate.buckets:
+                    if now <= bucket.empty_at:
+                        for cost in costs[1:] if gate is self.writes else costs:
+                            self.writes.count_refused(bucket, cost.key, cost.units)
+                        return gate.refuse(bucket, key, units)
+            _spend(charges, now)
+        for cost in costs:
+            self.writes.count(cost.key, cost.units)
+        return None
+
+    def covers(self, costs: Sequence[WriteCost]) -> bool:
+        """See `WriteMeter`."""
+        now, needed = self._now(), defaultdict[Bucket, float](float)
+        for gate, _, units in self._charges(costs):
+            for bucket in gate.buckets:
+                needed[bucket] += units
+        return all(bucket.covers(units, now) for bucket, units in needed.items())
+
+    def charge(self, costs: Sequence[WriteCost]) -> None:
+        """See `WriteMeter`."""
+        if self.throttles:
+            _spend(self._charges(costs), self._now())
+        for cost in costs:
+            self.writes.count(cost.key, cost.units)
+
+    def charge_plain(self, keys: Sequence[bytes], units: Sequence[float], *, if_covered: bool) -> bool:
+        """See `WriteMeter`."""
+        gate, total = self.writes, sum(units)
+        if gate.buckets:
+            now = self._now()
+            for bucket in gate.buckets:
+                if if_covered and not bucket.covers(total, now):
+                    return False
+            for bucket in gate.buckets:
+                bucket.spend(total, now)
+        gate.count_each(keys, units, total)
+        return True
+
+    def charge_promised(self, cost: WriteCost) -> None:
+        """See `WriteMeter`."""
+        if self.throttles:
+            now = self._now()
+            for gate, _, units in self._charges((cost,)):
+                for bucket in gate.buckets:
+                    bucket.spend_promised(units, now)
+        self.writes.count(cost.key, cost.units)
+
+    def count_index_row(self, key: bytes, units: float) -> None:
+        """See `WriteMeter`."""
+        self.writes.count(key, units)
+
+    def count_failure(self, error_type: str) -> None:
+        """See `WriteMeter`."""
+        self.usage.conditional_check_failed += error_type == CONDITION_FAILED
+        self.usage.transaction_conflicts += error_type == CONFLICT
+
+    def report(self, quota: int) -> admission_pb2.PartitionUsage:
+        """The usage since the last report, with about `quota` keys of each kind."""
+        return admission_pb2.PartitionUsage(
+            partition=self.partition,
+            table=self.table,
+            read=self.reads.report(quota),
+            write=self.writes.report(quota),
+            throttled=self._throttled_keys.report(quota),
+        )
+
+    def _charges(self, costs: Sequence[WriteCost]) -> list[tuple[Gate, bytes, float]]:
+        """Each gate that the writes pass, with the row key and the units. The table comes before its indexes."""
+        charges = []
+        for cost in costs:
+            charges.append((self.writes, cost.key, cost.units))
+            for table, key, units in cost.index_rows:
+                if (gate := self._index_gate(table, key)) is not None:
+                    charges.append((gate, key, units))
+        return charges
+
+
+def _spend(charges: list[tuple[Gate, bytes, float]], now: float) -> None:
+    for gate, _, units in charges:
+        for bucket in gate.buckets:
+            bucket.spend(units, now)

@@ -1,0 +1,149 @@
+"""A node's meters, and the buckets that the catalog gives them. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from random import Random
+from typing import TypeAlias
+
+from trizone.cluster.throttle_wire import failure_of
+from trizone.cluster.throttling import DEFAULT_POLICY, policy_of
+from trizone.cluster.topology import Partition, Topology
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.table import Table
+from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle
+from trizone.dynamo.throughput_limits import Limit
+from trizone.storagenode.capacity.buckets import Bucket
+from trizone.storagenode.capacity.gate import Gate
+from trizone.storagenode.capacity.meter import PartitionMeter
+from trizone.storagenode.capacity.usage import Usage
+
+_Buckets: TypeAlias = dict[Bucket, storage_pb2.Failure]
+
+
+@dataclass(slots=True)
+class _Limits:
+    """The limits of a throttled table or global index. `table` and `partitions` are the base table's."""
+
+    table: Table
+    partitions: tuple[Partition, ...]
+    shared: dict[Direction, _Buckets] = field(default_factory=dict)
+    hot_partition: dict[Direction, storage_pb2.Failure] = field(default_factory=dict)
+
+
+class Meters:
+    """`on_meter_use` and `on_bucket_use` are called when there is something to report.
+
+    `usages` are by table id. They last as long as the process, so that counters never decrease.
+    """
+
+    def __init__(
+        self,
+        node: int,
+        now: Callable[[], float],
+        on_meter_use: Callable[[PartitionMeter], None],
+        on_bucket_use: Callable[[Bucket], None],
+    ) -> None:
+        self.usages: defaultdict[int, Usage] = defaultdict(Usage)
+        self._node = node
+        self._now = now
+        self._random = Random(node)
+        self._on_meter_use, self._on_bucket_use = on_meter_use, on_bucket_use
+        self._topology, self._policy = Topology(), DEFAULT_POLICY
+        self._meters: defaultdict[int, dict[int, PartitionMeter]] = defaultdict(dict)  # by table and partition
+        self._limits: dict[int, _Limits] = {}
+
+    def of(self, partition: int, table: int) -> PartitionMeter:
+        """The meter of a partition, which need not be in the catalog yet."""
+        meter = self._meters[table].get(partition)
+        if meter is None:
+            meter = self._meters[table][partition] = PartitionMeter(
+                partition, table, self.usages[table], self._now, self._random, self._on_meter_use, self._index_gate
+            )
+            self._connect(meter)
+        return meter
+
+    def follow(self, topology: Topology) -> None:
+        """Apply a new catalog. A bucket keeps its balance when its limit changes."""
+        for deleted in self._topology.tables.keys() - topology.tables.keys():
+            self._meters.pop(deleted, None)
+        before, is_same_policy = self._limits, policy_of(topology) == self._policy
+        self._topology, self._policy, self._limits = topology, policy_of(topology), {}
+        for record in topology.tables.values():
+            table = record.table
+            if table.index_of or not self._policy.applies_to(table):
+                continue
+            ids, known = (table.id, *(index.table for index in table.global_indexes)), before.get(table.id)
+            if (
+                is_same_policy
+                and known
+                and known.table is table
+                and known.partitions is topology.partitions_of(table.id)
+            ):
+                self._limits.update((each, before[each]) for each in ids)
+            else:
+                self._add_limits(table, [before[each] for each in ids if each in before])
+        for table_id in before.keys() | self._limits.keys():
+            if before.get(table_id) is not self._limits.get(table_id):
+                for meter in self._meters.get(table_id, {}).values():
+                    self._connect(meter)
+
+    def _add_limits(self, table: Table, before: list[_Limits]) -> None:
+        policy, partitions = self._policy, self._topology.partitions_of(table.id)
+        buckets = {bucket.name: bucket for each in before for shared in each.shared.values() for bucket in shared}
+        on_demand, share = table.billing == "PAY_PER_REQUEST", self._first_share(partitions)
+        for index in (None, *table.global_indexes):
+            table_id, index_name = (index.table, index.name) if index else (table.id, "")
+            limits = self._limits[table_id] = _Limits(table, partitions)
+            for direction in DIRECTIONS:
+                hot = Throttle(table.name, direction, "KeyRangeThroughput", on_demand, index_name)
+                limits.hot_partition[direction], limits.shared[direction] = failure_of(hot), {}
+                for name, limit in (
+                    (f"table {table_id} {direction}", policy.table_limit(table, index, direction)),
+                    (f"account {table.id} {direction}", policy.account_limit(table, direction)),
+                ):
+                    if limit is not None:
+                        bucket = buckets[name] = self._bucket(buckets.get(name), limit, name, share)
+                        throttle = Throttle(table.name, direction, limit.cause, on_demand, index_name)
+                        limits.shared[direction][bucket] = failure_of(throttle)
+                        self.usages[table_id].of(direction).throttled.setdefault(limit.cause, 0)
+                # Prometheus's rate() would miss the first events of a new series.
+                self.usages[table_id].of(direction).throttled.setdefault(hot.cause, 0)
+
+    def _first_share(self, partitions: tuple[Partition, ...]) -> float:
+        """The share until auto-admin grants one: the part of the table that this node is meant to lead."""
+        leaders = [partition.replica(partition.preferred_leader) for partition in partitions]
+        return max(1, sum(place is not None and place.node == self._node for place in leaders)) / max(1, len(leaders))
+
+    def _bucket(self, bucket: Bucket | None, limit: Limit, name: str, share: float) -> Bucket:
+        """`bucket` with this limit, or a new one. One with a `name` is shared."""
+        if bucket is None:
+            on_use = self._on_bucket_use if name else None
+            bucket = Bucket(limit, self._policy.initial_burst_seconds, self._now(), name, on_use)
+        elif bucket.limit != limit:
+            bucket.set_limit(limit, self._now())
+        if not bucket.has_budget:
+            bucket.set_share(share)
+        return bucket
+
+    def _connect(self, meter: PartitionMeter) -> None:
+        """Give a meter its table's current buckets."""
+        limits = self._limits.get(meter.table)
+        meter.throttles = limits is not None
+        for direction, gate in zip(DIRECTIONS, (meter.reads, meter.writes), strict=True):
+            if limits is None:
+                gate.buckets, gate.own = {}, None
+                continue
+            name, share = "", 1.0
+            if direction == "Write" and meter.table != limits.table.id:  # all leaders of the base table charge it
+                name, share = f"partition {meter.partition}", self._first_share(limits.partitions)
+            gate.own = self._bucket(gate.own, self._policy.partition_limit(direction), name, share)
+            gate.buckets = {**limits.shared[direction], gate.own: limits.hot_partition[direction]}
+
+    def _index_gate(self, table: int, key: bytes) -> Gate | None:
+        try:
+            return self.of(self._topology.partition_for(table, key).id, table).writes
+        except LookupError:
+            return None

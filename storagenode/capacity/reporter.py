@@ -1,0 +1,89 @@
+"""Reports a node's usage to auto-admin and fetches its budgets. No request waits for it, and an idle node is silent."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from itertools import islice
+from typing import Final, Generic, TypeVar
+
+from trizone.cluster.admin_client import AdminClient, NoLeaderError
+from trizone.cluster.clock import Clock
+from trizone.cluster.features import Feature
+from trizone.cluster.topology import Topology
+from trizone.cluster.wire import admission_pb2
+from trizone.storagenode.capacity.buckets import Bucket
+from trizone.storagenode.capacity.meter import PartitionMeter
+from trizone.storagenode.capacity.meters import Meters
+from trizone.storagenode.capacity.sampling import SAMPLES
+
+BUDGET_SECONDS: Final = 0.5
+LOAD_SECONDS: Final = 2.0
+CALL_SECONDS: Final = 1.0
+REPORT_SAMPLES: Final = 256
+"""The partitions of one report share about this many keys of each kind."""
+REPORT_ENTRIES: Final = 256
+"""The most buckets or partitions in one report, which bounds the pause of both event loops. The rest wait a turn."""
+
+T = TypeVar("T")
+
+
+class _Unreported(Generic[T]):
+    """A queue without duplicates."""
+
+    def __init__(self) -> None:
+        self._entries: dict[T, None] = {}
+        self._added = asyncio.Event()
+
+    def add(self, entry: T) -> None:
+        self._entries[entry] = None
+        self._added.set()
+
+    async def take(self) -> list[T]:
+        while not self._entries:
+            self._added.clear()
+            await self._added.wait()
+        taken = list(islice(self._entries, REPORT_ENTRIES))
+        for entry in taken:
+            del self._entries[entry]
+        return taken
+
+
+class UsageReporter:
+    """Owns the node's `meters`. A report that gets no answer is dropped, and the last budgets stay in force."""
+
+    def __init__(self, node: int, admin: AdminClient, clock: Clock, topology: Callable[[], Topology]) -> None:
+        self._node = node
+        self._admin = admin
+        self._clock = clock
+        self._topology = topology
+        self._buckets, self._partitions = _Unreported[Bucket](), _Unreported[PartitionMeter]()
+        self.meters = Meters(node, clock.boottime, self._partitions.add, self._buckets.add)
+
+    async def renew_budgets(self) -> None:
+        """Exchange the usage of shared buckets for budgets, until cancelled."""
+        while True:
+            buckets = await self._buckets.take()
+            now = self._clock.boottime()
+            reply = await self._send(admission_pb2.UsageReport(buckets=[bucket.report(now) for bucket in buckets]))
+            for bucket, budget in zip(buckets, reply.budgets, strict=False):
+                bucket.follow(budget, now)
+            await asyncio.sleep(BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS)
+
+    async def report_load(self) -> None:
+        """Report the load of partitions, until cancelled."""
+        while True:
+            meters = await self._partitions.take()
+            quota = min(SAMPLES, max(2, REPORT_SAMPLES // len(meters)))
+            await self._send(admission_pb2.UsageReport(partitions=[meter.report(quota) for meter in meters]))
+            await asyncio.sleep(LOAD_SECONDS)
+
+    async def _send(self, report: admission_pb2.UsageReport) -> admission_pb2.UsageReply:
+        topology, kind = self._topology(), admission_pb2.UsageReply
+        if not topology.enabled(Feature.THROTTLING):
+            return kind()
+        report.cluster_id, report.node = topology.cluster_id, self._node
+        try:
+            return await self._admin.call("Admin/Usage", report, kind, CALL_SECONDS, await_election=False)
+        except NoLeaderError:
+            return kind()

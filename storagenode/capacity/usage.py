@@ -1,0 +1,35 @@
+"""Per-table usage counters of this node, modelled on CloudWatch's metrics for DynamoDB.
+
+The replica that answers counts; a write counts when it is evaluated.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from trizone.dynamo.throttling import Cause, Direction
+
+
+@dataclass(slots=True)
+class Units:
+    """The capacity units of a table's reads or writes, local indexes included, and their throttle events."""
+
+    consumed: float = 0.0
+    throttled: dict[Cause, int] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Usage:
+    """The usage of one table or global index."""
+
+    reads: Units = field(default_factory=Units)
+    writes: Units = field(default_factory=Units)
+    returned_items: int = 0
+    """By Query and Scan."""
+    conditional_check_failed: int = 0
+    transaction_conflicts: int = 0
+    items_expired: int = 0
+
+    def of(self, direction: Direction) -> Units:
+        """The reads or the writes."""
+        return self.reads if direction == "Read" else self.writes
