@@ -19,9 +19,15 @@ HOST_PORT_OR_NOTHING = r"^([^\s:]+:[0-9]{1,5})?$"
 REGION_HOST_PORT = r"^[^\s=]+=[^\s:]+:[0-9]{1,5}$"
 ORIGIN = r"^(\*|https?://[^/\s]+)$"
 ACCOUNT = r"^[0-9]{12}\Z"
+ARCHIVE = r"^(file:///[^\x00]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)?\Z"
+ENDPOINT = r"^(https?://[a-zA-Z0-9_.:\[\]-]+(/[a-zA-Z0-9_./-]*)?)?\Z"
+WORD = r"^[!-~]*\Z"
 DEFAULT_ACCOUNT_ID = "000000000000"
 FORMS = {
     ACCOUNT: "twelve digits",
+    ARCHIVE: "file:///folder or s3://bucket/prefix",
+    ENDPOINT: "http(s)://host:port",
+    WORD: "ASCII without spaces",
     HOST_PORT: "host:port",
     HOST_PORT_OR_NOTHING: "host:port",
     REGION_HOST_PORT: "region=host:port",
@@ -63,6 +69,20 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     faults: Literal["off", "on"] = "off"
     """Whether `trizone fault` may inject faults. Give all processes the same value. `trizone up` sets "on" if its
     endpoint is on loopback."""
+    archive: Annotated[str, Meta(pattern=ARCHIVE)] = ""
+    """The cluster's archive, which all its servers must share. `trizone up` uses `archive/` in its data directory."""
+    s3_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The S3-compatible server with the buckets of exports and imports, and with an s3:// archive. Empty: buckets are
+    the folders in `buckets/` of the archive."""
+    s3_region: Annotated[str, Meta(pattern=WORD)] = "us-east-1"
+    """The region in signatures for `s3_endpoint`."""
+    s3_access_key_id: Annotated[str, Meta(pattern=WORD)] = ""
+    """The access key for `s3_endpoint`. Empty: requests are not signed."""
+    s3_secret_access_key: str = ""
+    """That key's secret."""
+    s3_ambient_credentials: bool = False
+    """Take the credentials for `s3_endpoint` from the AWS_ environment variables, or else from the container's or
+    instance's metadata service."""
 
 
 class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -211,6 +231,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0
     """How long a read of a global secondary index waits, at most, for the writes that this router has answered. 0: it
     does not wait and may be stale, as on DynamoDB."""
+    export_needs_recovery: bool = False
+    """Refuse to export a table without point-in-time recovery, as DynamoDB does."""
     auth: Literal["off", "warn", "enforce"] = "off"
     """The mode "enforce" refuses unsigned and unauthorized requests, and "warn" counts and logs them. Both need
     `key_file` or `credentials_file`. With "off" the router listens on loopback only."""
@@ -270,6 +292,7 @@ S = TypeVar("S", bound=Settings)
 def check_settings(settings: Settings) -> None:
     """Check the rules that the types cannot express. Raises SettingsError."""
     _check_ports(settings)
+    _check_s3(settings)
     for name in ("join_token", "regions_token"):
         if 0 < len(getattr(settings, name, "")) < JOIN_TOKEN_CHARACTERS_MIN:
             raise SettingsError(f"{name} is too short: it has at least {JOIN_TOKEN_CHARACTERS_MIN} characters.")
@@ -297,6 +320,15 @@ def check_settings(settings: Settings) -> None:
         if settings.election_timeout_min >= settings.election_timeout_max:
             raise SettingsError("election_timeout_min must be shorter than election_timeout_max.")
         _check_log_segments(settings.log_segment_bytes)
+
+
+def _check_s3(settings: Settings) -> None:
+    if settings.archive.startswith("s3:") and not settings.s3_endpoint:
+        raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
+    if bool(settings.s3_access_key_id) != bool(settings.s3_secret_access_key):
+        raise SettingsError("s3_access_key_id and s3_secret_access_key go together, and one of them is missing.")
+    if settings.s3_access_key_id and settings.s3_ambient_credentials:
+        raise SettingsError("Set either s3_access_key_id or s3_ambient_credentials.")
 
 
 def _check_ports(settings: Settings) -> None:

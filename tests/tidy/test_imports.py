@@ -17,6 +17,7 @@ MAY_IMPORT = {
     "replication": set(),
     "cluster": {
         "lmdb",
+        "obstore",
         *(
             "dynamo",
             "replication",
@@ -30,6 +31,9 @@ MAY_IMPORT = {
         ),
     },
     "router": {
+        "amazon",
+        "backports",
+        "compression",
         "dynamo",
         "cluster",
         "google",
@@ -61,10 +65,14 @@ ONLY_IN = {
     "grpc": ("cluster/grpc_transport.py", "cluster/grpc_security.py"),
     "cryptography": ("cluster/sealing.py", "cluster/tls.py", "trizone/certificates.py"),
     "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
+    "obstore": ("cluster/objects/s3.py",),
+    "amazon": ("router/formats/ion_rows.py",),
     "httptools": ("router/http.py",),
     "isal": (
         "dynamo/checksum.py",
         "router/content_coding.py",
+        "router/formats/streams.py",
+        "router/transfers/export_writer.py",
     ),
     "boto3": ("trizone/in_process.py", "trizone/pytest_plugin.py"),
     "pytest": ("trizone/pytest_plugin.py",),

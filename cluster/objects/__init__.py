@@ -1,0 +1,1 @@
+"""Object stores: the archive, and the buckets of exports and imports."""

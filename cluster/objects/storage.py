@@ -1,0 +1,71 @@
+"""Opens the archive and the buckets that the settings name."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from pathlib import Path
+from typing import Protocol
+from urllib.parse import unquote
+
+from trizone.cluster.objects.folder import FolderStore
+from trizone.cluster.objects.store import AccessDeniedError, NoSuchBucketError, ObjectStore, is_valid_key
+from trizone.cluster.settings import Settings
+
+BUCKETS = "buckets"
+"""The folder of a local archive that belongs to users. Nothing in it is part of the archive."""
+
+
+class ObjectStorage(Protocol):
+    """All object stores of a process."""
+
+    @property
+    def archive(self) -> ObjectStore | None:
+        """The cluster's own store, if it has one."""
+        ...
+
+    @property
+    def has_buckets(self) -> bool:
+        """Whether there is a place for buckets."""
+        ...
+
+    def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:
+        """The bucket that a request names. This call or the store's raise NoSuchBucketError."""
+        ...
+
+
+class ConfiguredStorage:
+    """The `ObjectStorage` of the settings `archive` and `s3_…`. It opens nothing until it is used."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._folder = archive_folder(settings.archive)
+        self._bucket, _, self._prefix = settings.archive.partition("://")[2].partition("/")
+        self.has_buckets = bool(settings.s3_endpoint or self._folder)
+
+    @cached_property
+    def archive(self) -> ObjectStore | None:
+        """The store at `archive`."""
+        if self._folder is not None:
+            return FolderStore(self._folder, create=True)
+        return self._s3(self._bucket, self._prefix.strip("/")) if self._bucket else None
+
+    def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:
+        """A bucket at `s3_endpoint` if that is set, otherwise a folder in the local archive."""
+        if "/" in name or not is_valid_key(name) or not self.has_buckets:
+            raise NoSuchBucketError("The specified bucket does not exist")
+        if name.lower() == self._bucket.lower():
+            raise AccessDeniedError("Access Denied (the bucket holds the cluster's archive)")
+        if self._settings.s3_endpoint or self._folder is None:
+            return self._s3(name, kms_key=kms_key)
+        return FolderStore(self._folder / BUCKETS / name)
+
+    def _s3(self, bucket: str, prefix: str = "", kms_key: str | None = None) -> ObjectStore:
+        from trizone.cluster.objects.s3 import S3ObjectStore  # most processes never need obstore
+
+        return S3ObjectStore(self._settings, bucket, prefix, kms_key)
+
+
+def archive_folder(archive: str) -> Path | None:
+    """The folder of a file:// archive."""
+    path = archive.removeprefix("file://")
+    return None if path == archive else Path(unquote(path, errors="surrogateescape"))

@@ -1,0 +1,104 @@
+"""Folders, memory and S3 as object stores. The S3 server here is a stand-in that records its requests."""
+
+from __future__ import annotations
+
+import os
+import threading
+from functools import partial
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from trizone.cluster.objects import s3
+from trizone.cluster.objects.folder import FolderStore
+from trizone.cluster.objects.memory import MemoryObjectStore
+from trizone.cluster.objects.storage import ConfiguredStorage
+from trizone.cluster.objects.store import AccessDeniedError, NoSuchBucketError, NoSuchKeyError, ObjectStoreError
+from trizone.cluster.settings import Settings
+
+
+async def check_contract(store):
+    for key in ("a/b c%20+ü#?", "a/b/d", "a/c", "e"):
+        await store.put(key, b"0123")
+    assert sorted([each[:2] async for each in store.list("a/b")]) == [("a/b c%20+ü#?", 4), ("a/b/d", 4)]
+    assert [await store.get("a/b c%20+ü#?", *part) for part in [(), (1,), (1, 3)]] == [b"0123", b"123", b"12"]
+    await store.delete("a/b/d")
+    await store.delete("a/b/d")
+    assert [each async for each in store.list("a/b/")] == []
+    with pytest.raises(NoSuchKeyError):
+        await store.get("a/b/d")
+    for key in ("../x", "/x", "a/../../x", "a\0/x"):
+        with pytest.raises(AccessDeniedError):
+            await store.put(key, b"")
+        with pytest.raises(AccessDeniedError):
+            await anext(store.list(key))
+
+
+async def test_folders_and_memory_behave_alike(tmp_path):
+    await check_contract(MemoryObjectStore())
+    await check_contract(FolderStore(tmp_path / "new", create=True))
+    assert os.listdir(tmp_path) == ["new"]
+
+
+async def test_names_and_links_cannot_leave_a_bucket(tmp_path):
+    storage = ConfiguredStorage(Settings(cluster_id="c", archive=tmp_path.as_uri()))
+    await storage.archive.put("private", b"x")
+    (tmp_path / "buckets/mine").mkdir(parents=True)
+    (tmp_path / "buckets/mine/link").symlink_to(tmp_path)
+    bucket = storage.bucket("mine")
+    for call in (bucket.get("link/private"), bucket.put("link/new", b""), anext(bucket.list())):
+        with pytest.raises(AccessDeniedError):
+            await call
+    for name in ("..", "mine/link", "missing"):
+        with pytest.raises(NoSuchBucketError):
+            await storage.bucket(name).get("private")
+
+
+@pytest.fixture
+def server(monkeypatch):
+    """It also stands in for the metadata service and for the endpoint in the environment."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def refuse(self):
+            served.requests.append((self.path, self.headers))
+            self.send_error(403)
+
+        do_GET = do_PUT = refuse  # noqa: N815
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as served:
+        served.requests, served.url = [], f"http://127.0.0.1:{served.server_port}"
+        for name in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
+            monkeypatch.delenv(name)
+        monkeypatch.setattr(s3, "S3Store", partial(s3.S3Store, metadata_endpoint=f"{served.url}/metadata"))
+        for name in ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"):
+            monkeypatch.setenv(name, f"{served.url}/wrong")
+        threading.Thread(target=served.serve_forever, args=(0.01,)).start()
+        yield served
+        served.shutdown()
+
+
+async def requests_with(server, **settings):
+    with pytest.raises(ObjectStoreError):
+        await ConfiguredStorage(Settings(cluster_id="c", s3_endpoint=server.url, **settings)).bucket("b").get("key")
+    return server.requests
+
+
+async def test_without_a_key_requests_are_unsigned_and_no_credentials_are_sought(server):
+    assert [(path, headers["authorization"]) for path, headers in await requests_with(server)] == [("/b/key", None)]
+
+
+async def test_the_configured_key_is_used_whatever_the_environment_has(server, monkeypatch):
+    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"):
+        monkeypatch.setenv(name, "ambient")
+    ((_, headers),) = await requests_with(server, s3_access_key_id="mine", s3_secret_access_key="secret")
+    assert "Credential=mine/" in headers["authorization"]
+    assert "ambient" not in str(headers)
+
+
+async def test_the_operator_can_ask_for_the_metadata_service(server):
+    assert (await requests_with(server, s3_ambient_credentials=True))[0][0].startswith("/metadata/")
+
+
+def test_users_cannot_name_the_bucket_of_the_archive(server):
+    with pytest.raises(AccessDeniedError):
+        ConfiguredStorage(Settings(cluster_id="c", archive="s3://vault/a", s3_endpoint=server.url)).bucket("vault")
