@@ -1,0 +1,121 @@
+"""Reads items from CSV. Columns are strings unless they have a type, and an empty cell is a missing attribute."""
+
+from __future__ import annotations
+
+import csv
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions, Rows
+from trizone.router.formats.streams import NOT_UTF8, is_decoded, peek_lines
+
+DELIMITERS: Final = ",;\t|: "
+HEADER_LINES_MAX: Final = 20
+"""How far down the header may be, below a title or Excel's `sep=` line."""
+
+
+def csv_rows(lines: Iterator[str], options: ReadOptions) -> Rows:
+    """The rows below the header. Raises FileError if the header is unusable."""
+    csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))
+    delimiter, skipped, padded = options.delimiter or ",", 0, False
+    if options.lenient and not options.header:
+        start, lines = peek_lines(lines, HEADER_LINES_MAX)
+        skipped, delimiter = _find_header(start, options)
+        padded = any(0 < each.count(delimiter) == each.count(delimiter + " ") for each in start[skipped : skipped + 1])
+        lines = islice(lines, skipped, None)
+    names = _checked(options.header)
+    for line, cells in _records(_Lines(lines, skipped), delimiter, padded):
+        if isinstance(cells, csv.Error):
+            yield FileRow(line, error=f"The row is not valid CSV: {cells}", malformed=True)
+        elif not (text := "".join(cells)).strip():
+            yield None
+        elif not names:
+            names = _checked([cell.strip() for cell in cells] if options.lenient else cells)
+        elif not is_decoded(text):
+            yield FileRow(line, error=NOT_UTF8)
+        elif options.lenient and cells == names and len(names) > 1:
+            yield FileRow(line, error="The row repeats the header")
+        else:
+            yield _row(line, names, cells, options)
+
+
+def _row(line: int, names: list[str], cells: list[str], options: ReadOptions) -> FileRow:
+    if any(cells[len(names) :]) or any(names[len(cells) :]):
+        return FileRow(line, error=f"The header has {len(names)} columns, and the row has {len(cells)}")
+    types = options.types
+    item = {name: {types.get(name, "S"): cell} for name, cell in zip(names, cells, strict=False) if cell}
+    return FileRow(line, error="The row has a value in a column without a name") if "" in item else FileRow(line, item)
+
+
+def _checked(names: Sequence[str]) -> list[str]:
+    if not is_decoded("".join(names)):
+        raise FileError(NOT_UTF8)
+    if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
+        raise FileError(f"The header has the column {repeated[0]!r} twice")
+    return list(names)
+
+
+def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
+    """The index of the first line that names all keys, and its delimiter. Prose has colons and spaces, so those two
+    are tried last."""
+    filled = [at for at, line in enumerate(lines) if line.strip(DELIMITERS + "\r\n") and not line.startswith("sep=")]
+    if not filled:
+        return 0, options.delimiter or max(DELIMITERS, key="".join(lines).count)
+    for delimiters in [options.delimiter] if options.delimiter else [DELIMITERS[:4], DELIMITERS[4:]]:
+        for at in filled:
+            headers = {each: next(csv.reader(lines[at:], delimiter=each, skipinitialspace=True)) for each in delimiters}
+            fitting = [each for each in delimiters if {name.strip() for name in headers[each]} >= set(options.keys)]
+            if fitting:
+                return at, max(fitting, key=lambda each: len(headers[each]))
+    first = lines[filled[0]].strip()[:200]
+    if not is_decoded(first):
+        raise FileError(NOT_UTF8)
+    raise FileError(f"No header names the key columns ({', '.join(options.keys)}); the first line is {first!r}")
+
+
+class _Lines:
+    """Feeds the CSV parser, and remembers the lines of the current record."""
+
+    def __init__(self, lines: Iterator[str], skipped: int) -> None:
+        self._lines = lines
+        self._unread: deque[str] = deque()
+        self._record: list[str] = []
+        self._length = 0
+        self._number = skipped + 1
+
+    def __iter__(self) -> _Lines:
+        return self
+
+    def __next__(self) -> str:
+        if self._length > RECORD_BYTES_MAX:
+            raise csv.Error(RECORD_TOO_LARGE)
+        line = self._unread.popleft() if self._unread else next(self._lines)
+        self._record.append(line)
+        self._length += len(line)
+        return line
+
+    def begin_record(self) -> int:
+        """The number of the next line."""
+        self._number += len(self._record)
+        self._record, self._length = [], 0
+        return self._number
+
+    def rewind(self) -> None:
+        """Continue at the record's second line: a quote that is never closed must not swallow the rows below."""
+        self._unread.extendleft(reversed(self._record[1:]))
+        del self._record[1:]
+
+
+def _records(lines: _Lines, delimiter: str, padded: bool) -> Iterator[tuple[int, list[str] | csv.Error]]:
+    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=padded, strict=True)
+    while True:
+        line = lines.begin_record()
+        try:
+            yield line, next(reader)
+        except StopIteration:
+            return
+        except csv.Error as error:
+            lines.rewind()
+            yield line, error

@@ -1,0 +1,79 @@
+"""The lines of an export's data files, full and incremental, in DynamoDB JSON and Ion text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Literal, NamedTuple, TypeAlias
+
+import orjson
+
+from trizone.dynamo.values import AttributeValue, Item, load
+
+ExportFormat: TypeAlias = Literal["DYNAMODB_JSON", "ION"]
+
+_IDENTIFIER = re.compile(r"(?!(null|true|false|nan)\Z)[A-Za-z_][A-Za-z0-9_]*")
+
+
+class ItemChange(NamedTuple):
+    """An item's net change in an incremental export. Key and images are canonical JSON; an absent image is empty."""
+
+    time_us: int
+    keys: bytes
+    old: bytes
+    new: bytes
+
+
+Records: TypeAlias = Sequence[bytes | ItemChange]
+"""Items as canonical JSON, or changes."""
+
+
+def export_lines(records: Records, export_format: ExportFormat) -> bytes:
+    """One line for each record."""
+    return b"".join(map(_ion_line if export_format == "ION" else _json_line, records))
+
+
+def _json_line(record: bytes | ItemChange) -> bytes:
+    if not isinstance(record, ItemChange):
+        return b'{"Item":%b}\n' % record
+    images = (record.old and b',"OldImage":' + record.old) + (record.new and b',"NewImage":' + record.new)
+    return b'{"Metadata":{"WriteTimestampMicros":{"N":"%d"}},"Keys":%b%b}\n' % (record.time_us, record.keys, images)
+
+
+def _ion_line(record: bytes | ItemChange) -> bytes:
+    if not isinstance(record, ItemChange):
+        return f"$ion_1_0 {{Item:{_struct(load(record))}}}\n".encode()
+    metadata = b'{"WriteTimestampMicros":{"N":"%d"}}' % record.time_us
+    members = {"Keys": record.keys, "Metadata": metadata, "OldImage": record.old, "NewImage": record.new}
+    change = _struct({name: {"M": load(member)} for name, member in members.items() if member})
+    return f"$ion_1_0 {{Record:{change}}}\n".encode()
+
+
+def _struct(item: Item) -> str:
+    return "{" + ",".join([f"{_symbol(name)}:{_value(value)}" for name, value in item.items()]) + "}"
+
+
+@lru_cache(maxsize=256)
+def _symbol(name: str) -> str:
+    if _IDENTIFIER.fullmatch(name):
+        return name
+    return "'" + orjson.dumps(name).decode()[1:-1].replace("'", "\\'") + "'"
+
+
+def _value(value: AttributeValue) -> str:
+    ((kind, content),) = value.items()
+    match kind:
+        case "S" | "BOOL":
+            return orjson.dumps(content).decode()
+        case "N":
+            return str(content) if "." in content else f"{content}."
+        case "B":
+            return f"{{{{{content}}}}}"
+        case "NULL":
+            return "null"
+        case "M":
+            return _struct(content)
+        case "L":
+            return f"[{','.join(map(_value, content))}]"
+    return f"$dynamodb_{kind}::[{','.join(_value({kind[0]: member}) for member in content)}]"

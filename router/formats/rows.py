@@ -1,0 +1,71 @@
+"""What the readers of all formats produce."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any, Final, Literal, TypeAlias
+
+import msgspec
+
+from trizone.dynamo.table import ScalarType
+
+Format: TypeAlias = Literal["DYNAMODB_JSON", "ION", "CSV"]
+Compression: TypeAlias = Literal["NONE", "GZIP", "ZSTD"]
+
+RECORD_BYTES_MAX: Final = 4 << 20
+"""An item of 400 KB takes up to 2.9 MB as JSON."""
+RECORD_TOO_LARGE: Final = "The record is larger than 4 MB"
+
+
+class FileError(Exception):
+    """The rest of a file cannot be read."""
+
+
+class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """How to read a file. `types` has the CSV columns that are not strings, and `keys` the table's key attributes.
+
+    Without `lenient` the rules are ImportTable's. With it, reading continues after a malformed row, the delimiter and
+    the header of CSV are detected, and JSON may be plain, in an array, or an incremental export.
+    """
+
+    format: Format
+    compression: Compression = "NONE"
+    delimiter: str = ""
+    header: tuple[str, ...] = ()
+    types: dict[str, ScalarType] = {}
+    keys: tuple[str, ...] = ()
+    encoding: str = ""
+    lenient: bool = False
+
+
+class FileRow(msgspec.Struct):
+    """An `item` that is not validated yet, or an `error`. `line` is its first line; in Ion, the value's number."""
+
+    line: int
+    item: Any = None
+    error: str = ""
+    malformed: bool = False
+    """The error is one of syntax."""
+    deleted: bool = False
+    """`item` is the key of an item that an incremental export reports as deleted."""
+
+
+Rows: TypeAlias = Iterator[FileRow | None]
+"""None stands for an empty row, so that each step takes a bounded time."""
+
+
+def row_of(
+    line: int, record: object, options: ReadOptions, convert: Callable[[Any], Any] = lambda item: item
+) -> FileRow:
+    """The row for a record of an export. `convert` turns its attribute maps into DynamoDB JSON."""
+    if isinstance(record, dict):
+        if len(record) == 1 and "Item" in record:
+            return FileRow(line, convert(record["Item"]))
+        if options.lenient and is_change(record):
+            return FileRow(line, convert(record.get("NewImage", record["Keys"])), deleted="NewImage" not in record)
+    return FileRow(line, error="Expected an object with the single member 'Item'", malformed=True)
+
+
+def is_change(record: dict[str, Any]) -> bool:
+    """Whether this is a record of an incremental export."""
+    return "Keys" in record and record.keys() - {"NewImage", "OldImage"} == {"Keys", "Metadata"}
