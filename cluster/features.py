@@ -45,6 +45,9 @@ class Feature(IntEnum):
     SPLITS = 7
     """Partitions split: the SEAL entry, `Peer/Split`, and sealed partitions in the catalog."""
 
+    TRANSFERS = 8
+    """Routers run exports and imports. A table's record says whether a job is loading it."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -54,7 +54,7 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
     heartbeat: int = 0
     """The owner raises it to show that it is alive."""
     attempts: int = 0
-    """How often a worker has claimed it."""
+    """How many workers have claimed it since it last made progress."""
     cancelling: bool = False
     """A user asked to cancel it, and its worker has not stopped yet."""
 

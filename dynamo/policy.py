@@ -17,7 +17,7 @@ import orjson
 
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.policy_conditions import Condition, ConditionError, Context, conditions_of
-from trizone.dynamo.wildcards import filled, glob, variables
+from trizone.dynamo.wildcards import Glob, filled, glob, variables
 
 POLICY_SIZE_MAX = 20 * 1024
 """Bytes of UTF-8, blanks included."""
@@ -54,6 +54,12 @@ class Patterns:
         )
         return found != self.inverted
 
+    def match_prefix(self, prefix: str, context: Context, *, every: bool) -> bool:
+        """Whether `every` value that begins with `prefix` is sure to match, or else whether one of them may."""
+        texts = [text for each in self.texts if (text := filled(each, context)) is not None]
+        test = Glob.covers if every != self.inverted else Glob.overlaps
+        return any(test(glob(text), prefix) for text in texts) != self.inverted
+
 
 @dataclass(frozen=True, slots=True)
 class Statement:
@@ -67,7 +73,11 @@ class Statement:
 
     def applies(self, action: str, resource: str, principal: Context) -> bool:
         """Whether the statement matches this action and resource, ignoring conditions."""
-        return self.actions.match(action.lower(), principal) and self.resources.match(resource, principal)
+        if not self.actions.match(action.lower(), principal):
+            return False
+        if action.startswith("s3:"):  # the resource is a key prefix and a star
+            return self.resources.match_prefix(resource.removesuffix("*"), principal, every=not self.deny)
+        return self.resources.match(resource, principal)
 
     def names(self, arn: str, account: str) -> bool:
         """Whether a resource policy's statement names the user with this ARN. As in IAM, an Allow for the whole account

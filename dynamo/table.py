@@ -155,6 +155,8 @@ class Table(Base, frozen=True):
     throttling: Literal["", "on", "off"] = ""  # empty: as the cluster's mode says
     insights: dict[int, Insights] = {}
     """By the id of the table itself or of a global index's table."""
+    loading: str = ""
+    """The kind of the job that is filling this new table. Clients see it as CREATING until the job clears this."""
     internal: Literal["", "ledger"] = ""
     index_of: int = 0
     index_name: str = ""

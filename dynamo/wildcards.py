@@ -44,6 +44,14 @@ class Glob:
             place += part.size
         return True
 
+    def covers(self, prefix: str) -> bool:
+        """Whether every text that begins with `prefix` matches."""
+        return self._only is None and not self._last.size and self.matches(prefix)
+
+    def overlaps(self, prefix: str) -> bool:
+        """Whether some text that begins with `prefix` matches."""
+        return (self._only is None or len(prefix) <= self._only.size) and self._first.fits_start(prefix)
+
 
 class _Part:
     """The part between two stars: a literal, or a regular expression if it has `?`."""
@@ -67,6 +75,9 @@ class _Part:
         if self._expression is None:
             return text.startswith(self._text, place)
         return self._expression.match(text, place) is not None
+
+    def fits_start(self, text: str) -> bool:
+        return self.fits(text + self._text[len(text) :], 0)
 
     def find(self, text: str, start: int, end: int) -> int:
         if self._expression is None:

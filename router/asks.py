@@ -17,6 +17,7 @@ from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue, canonical_value
 from trizone.router.catalog import table_name
+from trizone.router.formats.manifests import under
 from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.planning import item_key, plan_select
 from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
@@ -319,6 +320,37 @@ def _on_streams(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
     )
 
 
+# --- exports and imports: routers use their own S3 credentials, so the user needs permission for the objects too ---
+
+
+def _on_export(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    yield AccessRequest("dynamodb:ExportTableToPointInTime", arns.table(body["TableArn"]), table_name(body["TableArn"]))
+    yield _on_objects("PutObject", body, under(body.get("S3Prefix"), "AWSDynamoDB/"))
+
+
+def _on_import(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    name, source = body["TableCreationParameters"]["TableName"], body["S3BucketSource"]
+    yield AccessRequest("dynamodb:ImportTable", arns.table(name), table_name(name), exists=False)
+    yield _on_objects("GetObject", source, source.get("S3KeyPrefix", ""))
+
+
+def _on_bulk_put(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    name, source, output = body["TableName"], body["InputS3Configuration"], body["OutputS3Configuration"]
+    yield AccessRequest("dynamodb:StartBulkPutItems", arns.table(name), table_name(name))
+    yield _on_objects("GetObject", source, source.get("S3KeyPrefix", ""))
+    if "S3Bucket" in output:
+        yield _on_objects("PutObject", output, under(output.get("S3KeyPrefix"), "AWSDynamoDB/"))
+
+
+def _on_objects(action: str, members: Mapping[str, Any], prefix: str) -> AccessRequest:
+    return AccessRequest(f"s3:{action}", f"arn:aws:s3:::{members['S3Bucket']}/{prefix}*")
+
+
+def _on_job(verb: str, noun: str, body: dict[str, Any], _arns: _Arns) -> Iterator[AccessRequest]:
+    """A job is found by its exact ARN, so that has no other spelling."""
+    yield AccessRequest(f"dynamodb:{verb}{noun}", body[f"{noun}Arn"])
+
+
 _Namer = Callable[[dict[str, Any], _Arns], Iterator[AccessRequest]]
 _NAMERS: dict[str, _Namer] = {
     **{each: partial(_on_item, each) for each in ("GetItem", "PutItem", "UpdateItem", "DeleteItem")},
@@ -331,6 +363,11 @@ _NAMERS: dict[str, _Namer] = {
     "BatchExecuteStatement": partial(_on_statements, "Statements"),
     "ExecuteTransaction": partial(_on_statements, "TransactStatements"),
     "CreateTable": _on_new_table,
+    "ExportTableToPointInTime": _on_export,
+    "ImportTable": _on_import,
+    "StartBulkPutItems": _on_bulk_put,
+    **{f"Describe{noun}": partial(_on_job, "Describe", noun) for noun in ("Export", "Import", "BulkOperation")},
+    "CancelBulkOperation": partial(_on_job, "Cancel", "BulkOperation"),
     "ListTables": _on_all_tables,
     "ListStreams": _on_streams,
 }

@@ -18,7 +18,7 @@ class RouterCatalog(CatalogClient):
     def find(self, name: str) -> Table | None:
         """The table of this name or ARN that can be read and written; None when there is none, or none yet."""
         table = self._topology.table_named(table_name(name))
-        return None if table is None or table.status in _UNUSABLE else table
+        return None if table is None or table.status in _UNUSABLE or table.loading else table
 
     def table(self, name: str) -> Table:
         """The table of this name or ARN that can be read and written. Raises `ResourceNotFoundException`."""

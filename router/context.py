@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.random_source import RandomSource
-from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
+from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 
 if TYPE_CHECKING:
     from trizone.cluster.requests.executor import Executor
@@ -36,6 +37,8 @@ class RequestContext(msgspec.Struct, kw_only=True):
     account_id: str = DEFAULT_ACCOUNT_ID
     """The account in every ARN: a cluster has one."""
     host: str = ""
+    settings: RouterSettings | None = None
+    storage: ObjectStorage | None = None
     _once: bytes = b""
 
     def operation_id(self, index: int = 0) -> int:

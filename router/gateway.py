@@ -19,9 +19,10 @@ import orjson
 from trizone.cluster import request_feed
 from trizone.cluster.clock import Clock
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
+from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, serialization, unknown_operation
@@ -133,6 +134,8 @@ class Gateway:
         random: RandomSource,
         region: str = "us-east-1",
         account_id: str = DEFAULT_ACCOUNT_ID,
+        settings: RouterSettings | None = None,
+        storage: ObjectStorage | None = None,
         guard: Guard | None = None,
         observer: Observer | None = None,
         slow_seconds: float = 1.0,
@@ -148,6 +151,8 @@ class Gateway:
         self._random = random
         self._region = region
         self._account_id = account_id
+        self._settings = settings
+        self._storage = storage
         self._guard = guard
         self._admin_pages = admin_pages or {}
         self._observer = observer or Unobserved()
@@ -260,6 +265,8 @@ class Gateway:
             random=self._random,
             region=self._region,
             account_id=self._account_id,
+            settings=self._settings,
+            storage=self._storage,
             host=headers.get(b"host", b"").decode("latin-1"),
         )
 

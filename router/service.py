@@ -12,6 +12,7 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.https import HttpsContext
 from trizone.cluster.listener import Listener, bind
+from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.sealing import Keyring
 from trizone.cluster.settings import RouterSettings
@@ -25,12 +26,15 @@ from trizone.router.cross_origin import ANY, CrossOrigin
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
 from trizone.router.http import HttpServer
+from trizone.router.jobs.run import JobContext
+from trizone.router.jobs.runner import JobRunner
 from trizone.router.limits import Limits
 from trizone.router.metrics import RequestMetrics
 from trizone.router.operations import REGISTRY
 from trizone.router.reads.index_wait import IndexWaitingExecutor
 from trizone.router.shapes.model import targets
 from trizone.router.status_page import status_pages
+from trizone.router.workers import WORKERS
 
 REFRESH_SECONDS = 1.0
 """The interval between checks for a new certificate."""
@@ -54,6 +58,7 @@ class Router:
         metrics_address: str = "",
         keyring: Keyring | None = None,
         known_keys: Iterable[KnownKey] = (),
+        storage: ObjectStorage | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file."""
         self._settings = settings
@@ -70,6 +75,9 @@ class Router:
         self._policy_watch: asyncio.Task[None] | None = None
         self.guard = self._make_guard(keyring, known_keys, clock)
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, REGISTRY)
+        storage = storage or ConfiguredStorage(settings)
+        job_context = JobContext(self.catalog, self.executor, storage, clock, random)
+        self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         self._gateway = Gateway(
             targets=targets(),
             registry=REGISTRY,
@@ -79,6 +87,8 @@ class Router:
             random=random,
             region=settings.region,
             account_id=settings.account_id,
+            settings=settings,
+            storage=storage,
             guard=self.guard,
             observer=self.requests,
             slow_seconds=settings.slow_request_seconds,
@@ -146,6 +156,7 @@ class Router:
             self.catalog.start()
             await self.catalog.ready()
             await self._fault_agent.start(self.faults.apply)
+            self.jobs.start()
             self._policy_watch = asyncio.create_task(watch_policies(self.catalog, self._file_users, self._settings))
             if self._https is not None:
                 self._refreshing = asyncio.create_task(_refresh(self._https))
@@ -161,6 +172,7 @@ class Router:
             listener.close()
         self._listeners = []
         await self._http.close(FINISH_SECONDS)
+        await self.jobs.close()
         await self._gateway.close()
         await self._fault_agent.stop()
         await self.executor.close()

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeAlias
 
+from msgspec.structs import replace
+
 from trizone.access import Access
 from trizone.cluster.configuration import PREFIX, with_values
 from trizone.cluster.settings import (
@@ -186,7 +188,9 @@ def compose(
                 ),
             )
         ]
-    return [*auto_admins, *storage_nodes, *router_members, *replicators]
+    archive = (data / "archive").absolute().as_uri()
+    members = (*auto_admins, *storage_nodes, *router_members, *replicators)
+    return [ProcessSpec(member.record, replace(member.settings, archive=archive)) for member in members]
 
 
 _VARIABLE = re.compile(rf"The environment variable {PREFIX}(\w+)")
@@ -215,6 +219,9 @@ def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
     path = directory.config / f"{member.name}.toml"
     head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
     content = head.encode() + format_settings(member.settings)
+    if member.settings.s3_secret_access_key:
+        path.touch(0o600)
+        path.chmod(0o600)
     if not path.exists() or path.read_bytes() != content:  # a restart has to work on a full disk
         path.write_bytes(content)
     return path

@@ -29,7 +29,17 @@ START_S = 10.0
 STOP_S = 10.0
 EXCHANGE_S = 0.1
 """Shorter than a real replicator's interval, so that a test gets its global table sooner."""
-ROUTER_SETTINGS = ("account_id", "index_wait_seconds", "retry_seconds")
+ROUTER_SETTINGS = (
+    "account_id",
+    "index_wait_seconds",
+    "retry_seconds",
+    "archive",
+    "export_needs_recovery",
+    "s3_endpoint",
+    "s3_region",
+    "s3_access_key_id",
+    "s3_secret_access_key",
+)
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
 

@@ -202,7 +202,7 @@ class Services:
             seeds=tuple(node.address for node in self.nodes),
             regions=self._regions(),
             auth="enforce" if self._known_keys else "off",
-            **overrides,
+            **{"archive": (self._folder / "archive").absolute().as_uri(), **overrides},
         )
         transport = self._transport(stack)
         router = Router(settings, transport, self._clock, self._random, known_keys=self._known_keys)

@@ -34,6 +34,7 @@ _JUDGED_AS = {
     "executetransaction": _PARTIQL,
 }
 """Operations that are not actions themselves."""
+_S3_ACTIONS = ("s3:GetObject", "s3:PutObject")
 
 
 def policy_warnings(
@@ -57,7 +58,9 @@ def policy_warnings(
 
 def _scope(statement: Statement, account_id: str, regions: Collection[str]) -> Iterator[str]:
     for resource in statement.resources.texts:
-        if reason := _mismatch(resource, "dynamodb", regions, account_id):
+        if not resource.startswith("arn:aws:s3:::") and (
+            reason := _mismatch(resource, "dynamodb", regions, account_id)
+        ):
             yield f"the resource {resource!r} never matches: {reason}."
     principals = list(statement.principals or ())
     for condition in statement.conditions:
@@ -87,7 +90,7 @@ def _names(statement: Statement) -> Iterator[str]:
         name = action.removeprefix("dynamodb:")
         if name in _JUDGED_AS:
             yield f"the action {action!r} never matches: that operation needs {', '.join(_JUDGED_AS[name])}."
-        elif not any(glob(action).matches(f"dynamodb:{known}") for known in _actions()):
+        elif not any(glob(action).matches(known.lower()) for known in (*_actions().values(), *_S3_ACTIONS)):
             yield f"the action {action!r} is unknown and never matches.{_meant(name, _actions())}"
     for condition in statement.conditions:
         for key in (condition.key, *(name for wanted in condition.wanted for name in variables(wanted))):

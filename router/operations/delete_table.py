@@ -21,7 +21,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         table = await find_table(body["TableName"], context)
-        check_idle(table, "UPDATING")
+        if table.loading != "import":  # deleting the table cancels an import
+            check_idle(table, "UPDATING")
         if table.deletion_protection:
             raise validation(
                 "Resource cannot be deleted as it is currently protected against deletion. "

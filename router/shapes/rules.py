@@ -33,6 +33,7 @@ REQUIRED: dict[str, tuple[str, ...]] = {
 # Bounds that the model lacks, by structure and member.
 MEMBER_BOUNDS: dict[tuple[str, str], dict[str, int]] = {
     ("CreateTableInput", "KeySchema"): {"max": 2},
+    ("TableCreationParameters", "KeySchema"): {"max": 2},
     ("LocalSecondaryIndex", "KeySchema"): {"max": 2},
     ("GlobalSecondaryIndex", "KeySchema"): {"max": 8},
     ("CreateGlobalSecondaryIndexAction", "KeySchema"): {"max": 8},
@@ -80,6 +81,7 @@ ENUM_CONSTRAINT = "Member must satisfy enum value set"
 
 # Java's names for patterns that Python writes differently.
 PATTERNS: dict[str, str] = {
+    r"^[a-z0-9A-Z]+[\.\-\w]*[a-z0-9A-Z]+$": "[a-z0-9A-Z][a-z0-9A-Z_.-]*[a-z0-9A-Z]",  # the original takes cubic time
     r"\p{Print}+": r"[\x20-\x7e]+",
     r"[\u0020-\uD7FF\uE000-\uFFFD\uD800\uDC00-\uDBFF\uDFFF\r\n\t]*": (
         "[ -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff\r\n\t]*"

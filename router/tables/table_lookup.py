@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from msgspec.structs import replace
+
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.router.catalog import table_name
@@ -53,7 +55,7 @@ async def look_up(name: str, context: RequestContext) -> Table | None:
     if table is None:
         await context.catalog.refresh()
         table = context.catalog.topology.table_named(name)
-    return table
+    return replace(table, status="CREATING") if table is not None and table.loading else table
 
 
 def check_idle(table: Table, *but: str) -> None:

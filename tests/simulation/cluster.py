@@ -28,6 +28,7 @@ from tests.simulation.trace import Trace
 from trizone.autoadmin.service import AutoAdmin
 from trizone.autoadmin.state import MemoryState
 from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.objects.memory import MemoryObjectStorage
 from trizone.cluster.random_source import SeededRandom
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
@@ -355,12 +356,13 @@ class RouterMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        self.router = Router(self._settings, transport, self.clock, self.seeded())
+        self.router = Router(self._settings, transport, self.clock, self.seeded(), storage=self._cluster.storage)
         process.start(self._live(self.router))
 
     async def _live(self, router: Router) -> None:
         router.catalog.start()
         await router.catalog.ready()
+        router.jobs.start()
         self.ready = True
 
     def _dying(self) -> None:
@@ -407,6 +409,7 @@ class SimulatedCluster:
         network: SimulatedNetwork | None = None,
     ) -> None:
         self.seed = seed
+        self.storage = MemoryObjectStorage("bucket")
         self.place = place
         self.shape = shape or Shape()
         auto_admins = auto_admins or self.shape.auto_admins

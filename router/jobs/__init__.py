@@ -1,0 +1,1 @@
+"""Long tasks that routers run in the background, and the parts that these share."""

@@ -1,0 +1,136 @@
+"""Writes many items to a table whose partitions and indexes may change meanwhile. It uses none of its capacity."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.topology import Topology
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.indexes import check_put_size
+from trizone.dynamo.item import item_size
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item, dump, load
+from trizone.router.jobs.run import JobContext
+from trizone.router.operations.replies import failure
+
+CALL_WRITES_MAX: Final = 100
+CALL_BYTES_MAX: Final = 128 << 10
+"""A call is one log entry, and other requests wait while a node evaluates it."""
+PAUSE_S: Final = 0.05
+
+
+class BulkWrite(msgspec.Struct):
+    """A put of `item`, canonical JSON, or a delete if that is empty. `size` is in DynamoDB's bytes.
+
+    A partition executes a write with the same `operation_id` once; 0 gets a random id.
+    """
+
+    key: bytes
+    item: bytes
+    size: int
+    operation_id: int = 0
+
+
+def put_of(table: Table, raw: object) -> BulkWrite:
+    """The put of an item in DynamoDB JSON. Raises ApiError as PutItem would."""
+    item = canonical_item(raw)
+    size = item_size(item)
+    validate_item_key(table, item)
+    validate_index_keys(table, item)
+    check_put_size(table, item, size)
+    return BulkWrite(row_key(table.keys, table.attribute_types, item), dump(item), size)
+
+
+async def write_all(context: JobContext, table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]:
+    """Write about a megabyte at once; of several writes of a key, the last. Returns the rejected ones by key.
+
+    The writes are valid for `table`. Raises TableDeletedError, and ApiError if a partition is unavailable.
+    """
+    pending = list({write.key: write for write in writes}.values())
+    rejected: dict[bytes, ApiError] = {}
+    first_id = context.random.below(1 << 63)
+    for number, write in enumerate(pending):
+        write.operation_id = write.operation_id or nth_operation_id(first_id, number)
+    while pending:
+        newest = context.table(table.id)
+        if newest.schema_version != table.schema_version:
+            if table.loading and not newest.loading:
+                raise StalePlanError  # another router has finished the job, and users write to the table
+            rejected |= _invalid(newest, pending)
+            table, pending = newest, [write for write in pending if write.key not in rejected]
+        groups = _grouped(pending, table, context.executor.topology)
+        replies = await context.executor.call_all([_call(table, group) for group in groups])
+        context.table(table.id)
+        pending = [write for pair in zip(groups, replies, strict=True) for write in _unwritten(*pair, rejected)]
+        if pending:
+            await asyncio.sleep(PAUSE_S)
+    return rejected
+
+
+def nth_operation_id(first: int, number: int) -> int:
+    """Distinct ids that are spread over all 64 bits."""
+    return (first + number * 0x9E3779B97F4A7C15) % (1 << 64) or 1
+
+
+def _invalid(table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]:
+    errors = {}
+    for write in writes:
+        try:
+            validate_index_keys(table, load(write.item or b"{}"))
+        except ApiError as error:
+            errors[write.key] = error
+    return errors
+
+
+def _grouped(writes: Iterable[BulkWrite], table: Table, topology: Topology) -> list[list[BulkWrite]]:
+    groups: list[list[BulkWrite]] = []
+    high, size = b"", 0
+    for write in sorted(writes, key=lambda each: each.key):
+        if write.key >= high or len(groups[-1]) >= CALL_WRITES_MAX or size + len(write.item) > CALL_BYTES_MAX:
+            groups.append([])
+            high, size = topology.partition_for(table.id, write.key).high, 0
+        groups[-1].append(write)
+        size += len(write.item)
+    return groups
+
+
+def _call(table: Table, group: Sequence[BulkWrite]) -> Call:
+    writes = storage_pb2.Writes(
+        keys=[write.key for write in group],
+        operation_ids=[write.operation_id for write in group],
+        items=[write.item for write in group],
+        sizes=[write.size for write in group],
+        unmetered=True,
+    )
+    return Call(table, group[0].key, writes, group[0].operation_id)
+
+
+def _unwritten(
+    group: list[BulkWrite], reply: storage_pb2.Reply | ApiError, rejected: dict[bytes, ApiError]
+) -> list[BulkWrite]:
+    """The writes to send again. Those that can never succeed are added to `rejected`."""
+    if isinstance(reply, StalePlanError):
+        return group
+    if isinstance(reply, ApiError):
+        raise reply
+    if reply.HasField("failure"):
+        raise failure(reply)
+    again = []
+    for write, result in zip(group, reply.transact.results, strict=False):  # no results: all succeeded
+        if result.HasField("refusal"):
+            again.append(write)
+        elif result.failure.type == "TransactionConflictException":
+            write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
+            again.append(write)
+        elif result.HasField("failure"):
+            if (error := failure(result)).status >= 500:
+                raise error
+            rejected[write.key] = error
+    return again

@@ -1,0 +1,25 @@
+"""DescribeBulkOperation."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.transfers.descriptions import (
+    describe_bulk_put,
+)
+from trizone.router.transfers.lookup import find_job
+from trizone.router.transfers.transfer import BULK_PUT
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Describe the job, which outlives its table."""
+
+    async def run() -> bytes:
+        _, job = await find_job(BULK_PUT, body["BulkOperationArn"], context)
+        return orjson.dumps({"BulkOperationDescription": describe_bulk_put(job)})
+
+    return Work(run)

@@ -1,0 +1,25 @@
+"""DescribeExport."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.transfers.descriptions import (
+    describe_export,
+)
+from trizone.router.transfers.lookup import find_job
+from trizone.router.transfers.transfer import EXPORT
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Describe the job, which outlives its table."""
+
+    async def run() -> bytes:
+        _, job = await find_job(EXPORT, body["ExportArn"], context)
+        return orjson.dumps({"ExportDescription": describe_export(job)})
+
+    return Work(run)

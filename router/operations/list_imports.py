@@ -1,0 +1,24 @@
+"""ListImports."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.transfers.descriptions import (
+    import_summary,
+)
+from trizone.router.transfers.lookup import jobs_of, name_in_arn, page_of
+from trizone.router.transfers.transfer import IMPORT
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """All imports, or those into the name in TableArn."""
+    name = name_in_arn(body["TableArn"], context) if "TableArn" in body else ""
+
+    async def run() -> bytes:
+        jobs = [job for job in await jobs_of(IMPORT, context) if name in ("", job.subject)]
+        return page_of(jobs, body, "ImportSummaryList", import_summary)
+
+    return Work(run)

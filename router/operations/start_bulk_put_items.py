@@ -1,0 +1,37 @@
+"""StartBulkPutItems."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.dynamo.errors import token_mismatch
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.tables.table_lookup import check_idle, find_table
+from trizone.router.transfers.buckets import check_output
+from trizone.router.transfers.descriptions import (
+    describe_bulk_put,
+)
+from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
+from trizone.router.transfers.transfer import BULK_PUT, Transfer
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate the request and start its job."""
+    check_output(body["OutputS3Configuration"], "S3KeyPrefix")
+    request = with_defaults(body, context, PerformanceTier="STANDARD")
+    request["InputS3Configuration"] = {"InputCompressionType": "NONE", **body["InputS3Configuration"]}
+
+    async def run() -> bytes:
+        job = await earlier_job(BULK_PUT, request, context)
+        if job is None:
+            table = await find_table(body["TableName"], context)
+            check_idle(table, "UPDATING")
+            job = await start_job(BULK_PUT, request, table, context)
+        if job.details(Transfer).request != request:
+            raise token_mismatch()
+        return orjson.dumps({"BulkOperationDescription": describe_bulk_put(job)})
+
+    return Work(run)

@@ -1,0 +1,1 @@
+"""Transfers: exports, imports and bulk puts."""

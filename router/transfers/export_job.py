@@ -1,0 +1,53 @@
+"""The job behind ExportTableToPointInTime."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import msgspec
+
+from trizone.cluster.jobs import Job
+from trizone.cluster.wire import storage_pb2
+from trizone.router.formats.manifests import Export
+from trizone.router.jobs.run import JobRun
+from trizone.router.jobs.table_scan import scan_table
+from trizone.router.transfers.buckets import output_bucket
+from trizone.router.transfers.export_writer import ExportState, ExportWriter, RecordSource
+from trizone.router.transfers.transfer import Transfer, TransferCounts
+
+
+async def run_export(run: JobRun) -> None:
+    """Write the export, starting at the job's checkpoint."""
+    context, transfer = run.context, run.job.details(Transfer)
+
+    async def save(state: ExportState) -> None:
+        run.job = run.job.with_details(
+            msgspec.structs.replace(transfer, counts=TransferCounts(state.items, size=state.size))
+        )
+        run.advance(round(state.fraction * 1000), 1000, msgspec.json.encode(state))
+        await run.save()
+
+    bucket = output_bucket(context.storage, transfer.request)
+    writer = ExportWriter(export_of(run.job), bucket, context.clock, context.random, save)
+    await writer.write(_source(run, transfer), msgspec.json.decode(run.checkpoint or b"{}", type=ExportState))
+
+
+def _source(run: JobRun, transfer: Transfer) -> RecordSource:
+    return partial(scan_table, run.context, run.job.table, storage_pb2.Query.FromString(transfer.selection))
+
+
+def export_of(job: Job) -> Export:
+    """What the manifest says about the job's export."""
+    transfer = job.details(Transfer)
+    request = transfer.request
+    return Export(
+        arn=transfer.arn,
+        table_id=transfer.table_id,
+        started=job.started,
+        time=request.get("ExportTime", job.started),
+        bucket=request["S3Bucket"],
+        prefix=request.get("S3Prefix"),
+        format=request["ExportFormat"],
+        sse_algorithm=request["S3SseAlgorithm"],
+        kms_key=request.get("S3SseKmsKeyId"),
+    )

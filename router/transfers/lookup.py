@@ -1,0 +1,63 @@
+"""Finds and lists the jobs of transfers."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+import orjson
+
+from trizone.cluster.jobs import JOBS, Job
+from trizone.dynamo.errors import ApiError, access_denied, validation
+from trizone.router.context import RequestContext
+from trizone.router.tables.table_checks import INVALID
+from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
+from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT, Transfer
+
+PAGE_SIZE: Final = 10
+
+_ERRORS: Final = {
+    EXPORT: ("Invalid Export ARN", "ExportNotFoundException", "Export not found: {}"),
+    IMPORT: ("Invalid Import ARN", "ImportNotFoundException", "Import not found: Import with arn: {} doesn't exist"),
+    BULK_PUT: ("Invalid Bulk Operation ARN", "ResourceNotFoundException", "Bulk operation not found: {}"),
+}
+
+
+def name_in_arn(arn: str, context: RequestContext) -> str:
+    """The table's name in a TableArn, which must not be a bare name. Raises ApiError."""
+    if not TABLE_ARN.fullmatch(arn):
+        raise validation(f"{INVALID}tableArn is not a valid ARN")
+    return own_table_name(arn, context.region, context.account_id)
+
+
+async def find_job(kind: str, arn: str, context: RequestContext) -> tuple[str, Job]:
+    """The id and the job of this ARN. Raises ApiError."""
+    invalid, error_type, missing = _ERRORS[kind]
+    parts = re.fullmatch(rf"{TABLE_ARN.pattern}/{kind}/[^/]+", arn)
+    if parts is None:
+        raise validation(invalid)
+    if parts[2] != context.account_id:
+        raise access_denied()
+    await context.catalog.refresh()
+    for job_id, job in JOBS.all(context.catalog.topology.records).items():
+        if job.kind == kind and job.subject == parts[3] and job.details(Transfer).arn == arn:
+            return job_id, job
+    raise ApiError(error_type, missing.format(arn))
+
+
+async def jobs_of(kind: str, context: RequestContext) -> list[Job]:
+    """All jobs of a kind, including those that other routers have just started."""
+    await context.catalog.refresh()
+    return [job for job in JOBS.all(context.catalog.topology.records).values() if job.kind == kind]
+
+
+def page_of(jobs: list[Job], body: dict[str, Any], member: str, summary: Callable[[Job], dict[str, Any]]) -> bytes:
+    """The response of a List operation, newest first. The token is a position, so it outlives its job."""
+    size, token = body.get("MaxResults") or body.get("PageSize") or PAGE_SIZE, body.get("NextToken")
+    if token is not None and not re.fullmatch("[0-9a-f]{112}", token):
+        raise validation("Invalid Request: The NextToken is not valid")
+    by_token = {job.details(Transfer).id.encode().hex().ljust(112, "0"): job for job in jobs}  # ListImports' minimum
+    tokens = sorted((each for each in by_token if token is None or each < token), reverse=True)
+    more = {"NextToken": tokens[size - 1]} if len(tokens) > size else {}
+    return orjson.dumps({member: [summary(by_token[each]) for each in tokens[:size]], **more})

@@ -1,0 +1,68 @@
+"""Reads the rows of an object on the event loop.
+
+The parsers pull from a blocking file. The download stays further ahead than a record can be long, so they never wait.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from collections import deque
+from collections.abc import AsyncIterator
+from typing import IO, Any, Final, cast
+
+from trizone.cluster.objects.store import ObjectInfo, ObjectStore, StoreUnavailableError
+from trizone.router.formats.reader import read_rows
+from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions
+
+RANGE_BYTES: Final = 4 << 20
+AHEAD_BYTES: Final = 2 * RECORD_BYTES_MAX
+SLICE_ROWS: Final = 32
+"""How many rows are parsed before other requests get their turn."""
+
+
+class ObjectRows(io.RawIOBase):
+    """One object. `consumed` counts the bytes that the parser has taken."""
+
+    def __init__(self, store: ObjectStore, info: ObjectInfo) -> None:
+        self._store = store
+        self._info = info
+        self._ranges: deque[io.BytesIO] = deque()
+        self._fetched = self.consumed = 0
+
+    async def rows(self, options: ReadOptions, skip: int) -> AsyncIterator[tuple[int, FileRow]]:
+        """The rows with their indexes, without the first `skip`. Raises ObjectStoreError."""
+        await self._fetch()
+        index = 0
+        for step, row in enumerate(read_rows(cast("IO[bytes]", self), options), 1):
+            if row is not None:
+                if index >= skip:
+                    yield index, row
+                index += 1
+            if self._is_short():
+                await self._fetch()
+            elif step % SLICE_ROWS == 0:
+                await asyncio.sleep(0)
+
+    def readinto(self, buffer: Any) -> int:
+        """Give the parser downloaded bytes. Raises FileError if it runs out of them."""
+        while self._ranges:
+            if count := self._ranges[0].readinto(buffer):
+                self.consumed += count
+                return count
+            self._ranges.popleft()
+        if self._fetched < self._info.size:
+            raise FileError(RECORD_TOO_LARGE)
+        return 0
+
+    def _is_short(self) -> bool:
+        return self._fetched < self._info.size and self._fetched < self.consumed + AHEAD_BYTES
+
+    async def _fetch(self) -> None:
+        while self._is_short():
+            end = min(self._info.size, self._fetched + RANGE_BYTES)
+            data = await self._store.get(self._info.key, self._fetched, end)
+            if len(data) != end - self._fetched:
+                raise StoreUnavailableError(f"The object {self._info.key} changed while it was read")
+            self._ranges.append(io.BytesIO(data))
+            self._fetched = end

@@ -1,0 +1,47 @@
+"""What the job record of an export, import or bulk put holds."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from trizone.dynamo.table import Table
+
+EXPORT: Final = "export"
+IMPORT: Final = "import"
+BULK_PUT: Final = "bulk-operation"
+"""The kinds of jobs, which are also the resource types in their ARNs."""
+
+
+class TransferCounts(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`items` includes the `errors`. `size` is that of the others in DynamoDB's bytes, and `read` that of the files."""
+
+    items: int = 0
+    errors: int = 0
+    size: int = 0
+    read: int = 0
+    total: int | None = None
+
+
+class Transfer(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The job's details. `request` is the API request with its defaults, and `table_id` the table's UUID."""
+
+    arn: str
+    request: dict[str, Any]
+    table_id: str
+    counts: TransferCounts = TransferCounts()
+    definition: Table | None = None
+    """The table that an import creates."""
+    selection: bytes = b""
+    """An export's FilterSpecification as a serialized `Query`."""
+
+    @property
+    def table_arn(self) -> str:
+        """The ARN of its table."""
+        return self.arn.rsplit("/", 2)[0]
+
+    @property
+    def id(self) -> str:
+        """The last part of its ARN."""
+        return self.arn.rpartition("/")[2]

@@ -1,0 +1,15 @@
+"""The kinds of jobs that routers run."""
+
+from __future__ import annotations
+
+from trizone.router.jobs.new_table import open_table
+from trizone.router.jobs.run import Worker
+from trizone.router.transfers.export_job import run_export
+from trizone.router.transfers.import_jobs import run_bulk_put, run_import
+from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT
+
+WORKERS = {
+    EXPORT: Worker(run_export),
+    IMPORT: Worker(run_import, clean_up=open_table),
+    BULK_PUT: Worker(run_bulk_put),
+}

@@ -1,0 +1,227 @@
+"""Exports, imports and bulk puts through boto3, with folders as buckets."""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import hashlib
+import json
+import re
+import time
+import uuid
+
+import pytest
+from botocore.exceptions import ClientError
+
+from trizone import Cluster
+
+KEYS = {
+    "AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "N"}],
+    "KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}],
+    "BillingMode": "PAY_PER_REQUEST",
+}
+EVERY_TYPE = {
+    "text": {"S": "Zürich\n\"'"},
+    "exact": {"N": "1234567890123456789012345678901234567.8"},
+    "null": {"NULL": True},
+    "nested value": {"L": [{"M": {"b": {"B": b"\0\xff"}}}, {"BOOL": False}]},
+    "sets": {"L": [{"SS": ["a"]}, {"NS": ["-1"]}, {"BS": [b"x"]}]},
+}
+
+
+@pytest.fixture(scope="module")
+def archive(tmp_path_factory):
+    return tmp_path_factory.mktemp("my archive")
+
+
+@pytest.fixture(scope="module")
+def client(archive):
+    with pytest.MonkeyPatch.context() as patch, Cluster(settings={"archive": archive.as_uri()}) as cluster:
+        patch.setattr("trizone.router.transfers.import_jobs.IMPORT_MIN_S", 0)
+        yield cluster.client()
+
+
+@pytest.fixture
+def bucket(archive):
+    folder = archive / "buckets" / uuid.uuid4().hex
+    folder.mkdir(parents=True)
+    return folder
+
+
+def new_table(client, count=0):
+    arn = client.create_table(TableName=uuid.uuid4().hex, **KEYS)["TableDescription"]["TableArn"]
+    for number in range(count):
+        client.put_item(TableName=arn, Item={"pk": {"N": str(number)}, **EVERY_TYPE})
+    return arn
+
+
+def items(client, table):
+    return sorted(client.scan(TableName=table, ConsistentRead=True)["Items"], key=lambda item: int(item["pk"]["N"]))
+
+
+def ended(client, started):
+    """The final description of the job that a response describes."""
+    member = next(name for name in started if name.endswith("Description"))
+    describe, arn = {
+        "ExportDescription": (client.describe_export, "ExportArn"),
+        "ImportTableDescription": (client.describe_import, "ImportArn"),
+        "BulkOperationDescription": (client.describe_bulk_operation, "BulkOperationArn"),
+    }[member]
+    while "EndTime" not in (found := describe(**{arn: started[member][arn]})[member]):
+        time.sleep(0.01)
+    return found
+
+
+def start_import(client, bucket, prefix="", name="", **members):
+    return client.import_table(
+        S3BucketSource={"S3Bucket": bucket, "S3KeyPrefix": prefix},
+        TableCreationParameters={"TableName": name or uuid.uuid4().hex, **KEYS},
+        **{"InputFormat": "DYNAMODB_JSON", **members},
+    )
+
+
+def start_bulk(client, table, bucket, **members):
+    return client.start_bulk_put_items(
+        TableName=table,
+        InputS3Configuration={"S3Bucket": bucket.name, "S3KeyPrefix": "in", "InputFormat": "DYNAMODB_JSON"},
+        OutputS3Configuration={"S3Bucket": bucket.name, "S3KeyPrefix": "out", "OutputType": ["ERROR"]},
+        **members,
+    )
+
+
+def lines(numbers):
+    return "".join(json.dumps({"Item": {"pk": {"N": str(number)}}}) + "\n" for number in numbers)
+
+
+def md5(path):
+    return base64.b64encode(hashlib.md5(path.read_bytes()).digest()).decode()
+
+
+@pytest.mark.parametrize("kind", ["DYNAMODB_JSON", "ION"])
+def test_an_export_has_dynamodbs_layout_and_imports_again(client, bucket, kind, monkeypatch):
+    monkeypatch.setattr("trizone.router.transfers.export_writer.FILE_BYTES", 100)
+    table = new_table(client, 20)
+    request = {"TableArn": table, "S3Bucket": bucket.name, "S3Prefix": "a b/", "ExportFormat": kind}
+    export = ended(client, client.export_table_to_point_in_time(**request))
+    assert (export["ExportStatus"], export["ItemCount"]) == ("COMPLETED", 20)
+    assert re.fullmatch(r"a b/AWSDynamoDB/\d{14}-[0-9a-f]{8}/manifest-summary.json", export["ExportManifest"])
+    folder = (bucket / export["ExportManifest"]).parent
+    assert {path.stem for path in folder.iterdir()} == {"_started", "data", "manifest-files", "manifest-summary"}
+    assert [md5(path) == path.with_suffix(".md5").read_text() for path in folder.glob("*.json")] == [True, True]
+    files = [json.loads(line) for line in (folder / "manifest-files.json").read_text().splitlines()]
+    assert len(files) == 3
+    for file in files:
+        path = bucket / file["dataFileS3Key"]
+        assert re.fullmatch(r"[a-z0-9]{26}\.(json|ion)\.gz", path.name)
+        assert (file["md5Checksum"], file["itemCount"]) == (md5(path), gzip.decompress(path.read_bytes()).count(b"\n"))
+    prefix = f"{folder.relative_to(bucket)}/data/"
+    done = ended(client, start_import(client, bucket.name, prefix, InputFormat=kind, InputCompressionType="GZIP"))
+    assert (done["ImportStatus"], done["ImportedItemCount"]) == ("COMPLETED", 20)
+    assert items(client, done["TableArn"]) == items(client, table)
+
+
+@pytest.mark.parametrize(("member", "text", "keys"), [("Filter", "pk > :n", [3, 4]), ("KeyCondition", "pk = :n", [2])])
+def test_an_export_obeys_its_filter(client, bucket, member, text, keys):
+    wanted = {
+        f"{member}Expression": text,
+        "ProjectionExpression": "pk",
+        "ExpressionAttributeValues": {":n": {"N": "2"}},
+    }
+    request = {"TableArn": new_table(client, 5), "S3Bucket": bucket.name, "FilterSpecification": wanted}
+    ended(client, client.export_table_to_point_in_time(**request))
+    (file,) = bucket.rglob("*.gz")
+    assert sorted(gzip.decompress(file.read_bytes()).decode().split()) == lines(keys).replace(" ", "").split()
+
+
+def test_exports_are_idempotent_and_listed_newest_first(client):
+    table = new_table(client)
+    request = {"TableArn": table, "S3Bucket": "missing"}
+    exports = [ended(client, client.export_table_to_point_in_time(**request, ClientToken=token)) for token in "abca"]
+    assert exports[0] == exports[3]
+    assert exports[0]["FailureCode"] == "S3NoSuchBucket"
+    with pytest.raises(client.exceptions.ExportConflictException):
+        client.export_table_to_point_in_time(**request, ClientToken="a", ExportFormat="ION")
+    first = client.list_exports(TableArn=table, MaxResults=2)
+    second = client.list_exports(TableArn=table, MaxResults=1, NextToken=first["NextToken"])
+    listed = [each["ExportArn"] for each in first["ExportSummaries"] + second["ExportSummaries"]]
+    assert listed == [each["ExportArn"] for each in exports[2::-1]]
+    assert "NextToken" not in second
+    client.delete_table(TableName=table)
+    assert client.list_exports(TableArn=table)["ExportSummaries"] == []
+    assert client.describe_export(ExportArn=listed[0])["ExportDescription"] == exports[2]
+
+
+def test_wrong_exports_are_refused(client):
+    table = new_table(client)
+    for members, error in [
+        ({"TableArn": "orders"}, "tableArn is not a valid ARN"),
+        ({"TableArn": table + "x"}, "TableNotFoundException"),
+        ({"ExportTime": 1}, "Export Time is invalid"),
+        ({"ExportTime": time.time()}, "PointInTimeRecoveryUnavailableException"),
+        ({"ExportType": "INCREMENTAL_EXPORT"}, "Specification expected"),
+        ({"IncrementalExportSpecification": {}}, "Export Type expected"),
+        ({"S3SseKmsKeyId": "key"}, "KMS Key Id is not supported"),
+        ({"FilterSpecification": {}}, "can not be empty"),
+        ({"S3Prefix": "a/../.."}, "S3Prefix has"),
+        ({"S3Bucket": "../x"}, "regular expression"),
+        ({"S3Bucket": "a" * 20_000 + "!"}, "regular expression"),
+    ]:
+        with pytest.raises(ClientError, match=error):
+            client.export_table_to_point_in_time(**{"TableArn": table, "S3Bucket": "bucket", **members})
+    with pytest.raises(ClientError, match="Invalid Export ARN"):
+        client.describe_export(ExportArn=table)
+    with pytest.raises(client.exceptions.ExportNotFoundException):
+        client.describe_export(ExportArn=f"{table}/export/01700000000000-00000000")
+
+
+def test_a_setting_makes_exports_need_recovery():
+    with Cluster(settings={"export_needs_recovery": True}) as cluster:
+        client = cluster.client()
+        with pytest.raises(client.exceptions.PointInTimeRecoveryUnavailableException):
+            client.export_table_to_point_in_time(TableArn=new_table(client), S3Bucket="bucket")
+
+
+def test_bad_rows_fail_an_import_and_the_good_rows_stay(client, bucket, archive):
+    (bucket / "in-1").write_text(lines([1]) + '\n{"Item":{"x":{"S":"y"}}}\n' + lines([2]) + "{oops\n" + lines([3]))
+    (bucket / "in-2").write_text(lines([4]))
+    (bucket / "other").write_text(lines([5]))
+    done = ended(client, start_import(client, bucket.name, "in"))
+    assert (done["ImportStatus"], done["FailureCode"]) == ("FAILED", "ItemValidationError")
+    assert (done["ProcessedItemCount"], done["ImportedItemCount"], done["ErrorCount"]) == (5, 3, 2)
+    assert [item["pk"]["N"] for item in items(client, done["TableArn"])] == ["1", "2", "4"]
+    (log,) = (archive / "imports" / done["ImportArn"].rpartition("/")[2]).rglob("*.json")
+    error = json.loads(log.read_text().splitlines()[0])
+    assert error["itemS3Pointer"] == {"bucket": bucket.name, "key": "in-1", "itemIndex": 1, "line": 3}
+    assert error["errorMessages"] == ["One or more parameter values were invalid: Missing the key pk in the item"]
+
+
+def test_csv_obeys_the_delimiter_and_the_last_row_of_a_key_wins(client, bucket):
+    (bucket / "sheet.csv").write_bytes(b'\xef\xbb\xbfpk;note\r\n1;old\r\n;\r\n1.0;"a\r\nb"\r\n')
+    options = {"Csv": {"Delimiter": ";"}}
+    done = ended(client, start_import(client, bucket.name, InputFormat="CSV", InputFormatOptions=options))
+    assert items(client, done["TableArn"]) == [{"pk": {"N": "1"}, "note": {"S": "a\r\nb"}}]
+    assert ended(client, start_import(client, bucket.name, InputFormat="CSV"))["ImportedItemCount"] == 0
+    with pytest.raises(client.exceptions.ResourceInUseException):
+        start_import(client, bucket.name, name=done["TableCreationParameters"]["TableName"])
+
+
+def test_an_import_without_access_creates_no_table(client, bucket):
+    assert ended(client, start_import(client, "missing", name="never"))["FailureCode"] == "S3NoSuchBucket"
+    assert ended(client, start_import(client, bucket.name, "../", name="never"))["FailureCode"] == "S3AccessDenied"
+    assert "never" not in client.list_tables()["TableNames"]
+
+
+def test_a_bulk_put_replaces_items_and_reports_errors(client, bucket):
+    table = new_table(client, 2)
+    (bucket / "in").write_text(lines([1, "x", 2]))
+    done = ended(client, start_bulk(client, table, bucket, ClientToken="t"))
+    assert done["BulkOperationStatus"] == "COMPLETED_WITH_ERRORS"
+    assert (done["ProcessedItemCount"], done["FailedItemCount"]) == (3, 1)
+    assert done["ProcessedInputBytes"] == done["TotalInputBytes"] == (bucket / "in").stat().st_size
+    assert ["text" in item for item in items(client, table)] == [True, False, False]
+    assert [json.loads(log.read_text())["itemS3Pointer"]["line"] for log in bucket.glob("out/**/*.json")] == [2]
+    assert client.list_bulk_operations()["BulkOperationsSummaryList"][0]["BulkOperationArn"] == done["BulkOperationArn"]
+    with pytest.raises(client.exceptions.IdempotentParameterMismatchException):
+        start_bulk(client, table, bucket, ClientToken="t", MaxWriteRequestUnits=2000)
+    with pytest.raises(ClientError, match="not in progress"):
+        client.cancel_bulk_operation(BulkOperationArn=done["BulkOperationArn"])
