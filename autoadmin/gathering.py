@@ -169,17 +169,17 @@ class Gathering:
                             peer.beat(None)
             for beats in list(member.contact.follows.values()):
                 if beats.overdue(now) and member.core is not None:
-                    member.perform(member.core.stand(now))
+                    member.perform(member.core.elections.stand(now))
 
     def _look_after(self, core: Replica, now: float) -> None:
         """The leader's checks at each heartbeat."""
         member = self._member
-        member.perform(core.check_quorum(now))
+        member.perform(core.elections.check_quorum(now))
         if core.role == "leader" and self._hangs(now):
             member.hand_over()
         if now - self._installers_asked >= HELLO_SECONDS:
             self._installers_asked = now
-            member.perform(core.ask_installing())
+            member.perform(core.sending.ask_installing())
         self._exchange(core, now)
 
     def _hangs(self, now: float) -> bool:
@@ -192,7 +192,7 @@ class Gathering:
     def _exchange(self, core: Replica, now: float) -> None:
         """Propose the next membership change, if every address answers."""
         member = self._member
-        if not core.may_change():
+        if not core.reconfiguration.may_change():
             return
         for peer in member.peers:
             if not peer.replica or now - peer.heard_at > PRESENT_SECONDS or peer.group not in ("", member.record.group):
@@ -205,7 +205,7 @@ class Gathering:
         if step is not None:
             _log.info("the members change: %s", step)
             try:
-                member.perform(core.change(step, now))
+                member.perform(core.reconfiguration.change(step, now))
             except ValueError as error:  # for example, a learner has not answered yet
                 _log.debug("not now: %s", error)
 
@@ -272,7 +272,7 @@ class Gathering:
         for _, epoch, position in received.commits:
             member.perform(core.commit_heard(position, epoch))
         for _, epoch in received.withdrawn:
-            member.perform(core.leader_gone(epoch, now))
+            member.perform(core.elections.leader_gone(epoch, now))
 
     def _answer_snapshot(self, request: members_pb2.SnapshotRequest, core: Replica, reply: members_pb2.Reply) -> None:
         if core.lacks_state or core.applied < request.position:

@@ -173,13 +173,13 @@ class AdminMember:
         """Hand over leadership, if this member leads and has a possible successor."""
         core = self.core
         if core is not None and core.role == "leader" and (heirs := self._heirs(core)):
-            self.perform(core.hand_over(heirs[0], self.clock.boottime()))
+            self.perform(core.elections.hand_over(heirs[0], self.clock.boottime()))
 
     def _heirs(self, core: Replica) -> list[int]:
         """The other reachable voters, longest log first."""
         now = self.clock.boottime()
         there = {peer.replica for peer in self.peers if now - peer.heard_at < self.timing.lease}
-        heirs = [replica for replica in core.heirs if replica in there]
+        heirs = [replica for replica in core.elections.heirs if replica in there]
         return sorted(heirs, key=lambda replica: -(core.match_of(replica) or 0))
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> None:
@@ -204,7 +204,7 @@ class AdminMember:
             contact=self.contact,
         )
         if alone:
-            self.perform(self.core.stand(now))
+            self.perform(self.core.elections.stand(now))
         self._deadline_moved.set()
 
     def restored(self, catalog: Catalog | None) -> None:
@@ -304,7 +304,7 @@ class AdminMember:
         self._told_of_failure = False
         self.perform(core.flushed(position, epoch))
         if core.first_position < self.log.first_position and not core.lacks_state:
-            core.trimmed(self.log.first_position)
+            core.snapshots.trimmed(self.log.first_position)
 
     async def _run_deadlines(self) -> None:
         while True:
@@ -361,7 +361,7 @@ class AdminMember:
     def not_followed(self, replica: int) -> None:
         """A peer answered a beat without following."""
         if self.core is not None:
-            self.perform(self.core.not_followed(replica))
+            self.perform(self.core.sending.not_followed(replica))
 
     def beat(self) -> None:
         """Send heartbeats if this member leads; otherwise poll the peers' identities."""
@@ -393,11 +393,11 @@ class AdminMember:
         self._snapshot = change_from_wire(snapshot.catalog)
         catalog = Catalog(Topology().with_update(self._snapshot.update), self._snapshot.counters)
         membership = Membership.decode(snapshot.membership)
-        self.perform(core.install(snapshot.position, snapshot.epoch, membership))
+        self.perform(core.snapshots.install(snapshot.position, snapshot.epoch, membership))
         if await self.log.flushed() and self.core is core:
             self.restored(catalog)
             self._applied = snapshot.position
-            self.perform(core.installed())
+            self.perform(core.snapshots.installed())
             _log.info("the catalog was brought from the leader, as of position %d", snapshot.position)
 
 

@@ -217,7 +217,7 @@ class Peer:
         if answer is not None:
             self._host.take(answer)
         elif (core := self._host.core) is not None:
-            core.lane_broken(append.to)
+            core.sending.lane_broken(append.to)
         return answer is not None
 
     def _has_more(self) -> bool:
@@ -227,5 +227,5 @@ class Peer:
         core, peer = self._host.core, self.replica
         if core is None:
             return None
-        made = core.append_for(peer, BATCH_BYTES)
-        return made if not isinstance(made, Fetch) else core.fetched(peer, self._host.entries(made))
+        made = core.sending.append_for(peer, BATCH_BYTES)
+        return made if not isinstance(made, Fetch) else core.sending.fetched(peer, self._host.entries(made))

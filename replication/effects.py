@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from trizone.replication.membership import Membership
@@ -57,7 +57,7 @@ class Effects(NamedTuple):
        that the log already holds replace those and all after them. When the flush is done the shell calls
        `Replica.flushed`.
     2. `send_at_once` may leave before the flush.
-    3. `wake_peers`: replicas for which `Replica.append_for` now has something; the shell asks when the peer's lane is
+    3. `wake_peers`: replicas for which `Sending.append_for` now has something; the shell asks when the peer's lane is
        free.
     4. `send_after_flush` holds votes and acknowledgements: none may leave before the flush of `save`, `covered` and
        `append` (and of everything handed over before them).
@@ -66,7 +66,7 @@ class Effects(NamedTuple):
        the shell rechecks its pending requests.
     7. `load`: committed positions (first, last) that are to be applied are not in memory, after a restart. The shell
        reads entries from `first` on, as many as it likes, from its own log and calls `Replica.loaded`.
-    8. `install`: see `Install`. Once the snapshot is durable on this node, the shell calls `Replica.install`.
+    8. `install`: see `Install`. Once the snapshot is durable on this node, the shell calls `SnapshotRules.install`.
     9. `membership_changed`: the members or voters changed. The `Contact` is already updated.
     """
 
@@ -84,3 +84,50 @@ class Effects(NamedTuple):
 
 
 NOTHING = Effects()
+
+
+@dataclass(slots=True)
+class EffectsBuilder:
+    """Collects the fields of an `Effects`."""
+
+    save: HardState | None = None
+    append: list[Entry] = field(default_factory=list)
+    send_at_once: list[Message] = field(default_factory=list)
+    wake_peers: list[int] = field(default_factory=list)
+    send_after_flush: list[Message] = field(default_factory=list)
+    apply: tuple[Entry, ...] = ()
+    role_changed: bool = False
+    load: tuple[int, int] | None = None
+    covered: Covered | None = None
+    install: Install | None = None
+    membership_changed: bool = False
+
+    def build(self) -> Effects:
+        """The collected effects, or the shared `NOTHING` if there are none."""
+        if not (
+            self.append
+            or self.apply
+            or self.send_after_flush
+            or self.wake_peers
+            or self.send_at_once
+            or self.role_changed
+            or self.save
+            or self.load
+            or self.covered
+            or self.install
+            or self.membership_changed
+        ):
+            return NOTHING
+        return Effects(
+            self.save,
+            tuple(self.append),
+            tuple(self.send_at_once),
+            tuple(self.wake_peers),
+            tuple(self.send_after_flush),
+            self.apply,
+            self.role_changed,
+            self.load,
+            self.covered,
+            self.install,
+            self.membership_changed,
+        )

@@ -2,29 +2,211 @@
 
 from __future__ import annotations
 
-from trizone.replication.duties import EffectsBuilder
-from trizone.replication.effects import HardState
+from trizone.replication import transitions
+from trizone.replication.effects import NOTHING, Effects, EffectsBuilder, HardState
 from trizone.replication.election import Ballot
 from trizone.replication.leadership import Leadership
-from trizone.replication.lease import NEVER, serve_from
-from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteReply, VoteRequest
+from trizone.replication.lease import NEVER, lease_left, serve_from
+from trizone.replication.messages import (
+    FIRST_OF_EPOCH,
+    Entry,
+    HandOver,
+    VoteReply,
+    VoteRequest,
+)
 from trizone.replication.state import State
 
 
-class Elections(State):
-    """The election logic of a `Replica`."""
+class Elections:
+    """The election rules of one replica."""
 
-    def _step_question(self, request: VoteRequest, now: float, duties: EffectsBuilder) -> None:
+    def __init__(self, state: State) -> None:
+        self._state = state
+
+    @property
+    def heirs(self) -> tuple[int, ...]:
+        """The possible hand-over targets: the full voters of both sets."""
+        state = self._state
+        return tuple(voter for voter in state.membership.replicas() if not state.membership.is_log_only(voter))
+
+    def stand(self, now: float) -> Effects:
+        """Starts an election with a pre-vote. Does nothing if this replica leads or has a live leader."""
+        state = self._state
+        effects = EffectsBuilder()
+        if state.leading is None and not state.hears_leader(now):
+            if state.log_only and state.stand_at is None:
+                state.stand_at = now + state.timing.election_max
+            else:
+                self.start_pre_vote(now, effects)
+        return transitions.finish(state, effects)
+
+    def lead_first_epoch(self, epoch: int, now: float) -> Effects:
+        """Leads without an election, in a new group whose founders all begin with a vote for this replica in `epoch`.
+
+        No lease precedes that epoch. The caller ensures that the replica has not led it before a restart.
+        """
+        state = self._state
+        effects = EffectsBuilder()
+        if (state.epoch, state.vote) == (epoch, state.replica) and state.log.last_epoch < epoch and self.may_stand():
+            self._become_leader(Ballot(epoch, ordered=True), now, effects)
+        return transitions.finish(state, effects)
+
+    def leader_gone(self, epoch: int, now: float) -> Effects:
+        """The leader's node reports that it stepped down. Stops treating it as live and campaigns soon."""
+        state = self._state
+        effects = EffectsBuilder()
+        if state.follows(epoch):
+            transitions.become_follower(state, 0, now, effects)
+            timing = state.timing
+            state.stand_at = now + state.random.uniform(0.0, timing.election_max - timing.election_min)
+        return transitions.finish(state, effects)
+
+    def check_quorum(self, now: float, extension: float = 0.0) -> Effects:
+        """Steps down if no majority has answered for an election timeout plus `extension`. For the beat timer."""
+        state = self._state
+        if state.leading is not None and state.leading.unheard(now, extension):
+            return self.step_down(now)
+        return NOTHING
+
+    def step_down(self, now: float) -> Effects:
+        """Gives up leadership in this epoch, if held, and waits an election timeout before standing again."""
+        state = self._state
+        effects = EffectsBuilder()
+        if state.leading is not None:
+            transitions.become_follower(state, 0, now, effects)
+        return transitions.finish(state, effects)
+
+    def hand_over(self, to: int, now: float) -> Effects:
+        """Reads and writes no more in this epoch, and orders `to` to stand as soon as its log is complete.
+
+        Steps down if that has not led to a new leader after an election timeout.
+        """
+        state = self._state
+        assert state.leading is not None, "only a leader hands over"
+        assert to != state.replica, "hands over to another replica"
+        assert to in self.heirs, "hands over to a full voter"
+        effects = EffectsBuilder()
+        if not state.leading.handing_to:
+            self._hand_over(state.leading, to, now, effects)
+        return transitions.finish(state, effects)
+
+    def step_pre_vote(self, request: VoteRequest, now: float, effects: EffectsBuilder) -> None:
+        """Answers a pre-vote, which changes no durable state."""
+        state = self._state
         granted = (
-            request.epoch > self.epoch
-            and self._leading is None
-            and not self._hears_leader(now)
+            request.epoch > state.epoch
+            and state.leading is None
+            and not state.hears_leader(now)
             and self._up_to_date(request)
         )
         if granted:
             self._yield_to(request, now)
-        epoch = request.epoch if granted else self.epoch
-        duties.send_at_once.append(VoteReply(self.replica, request.sender, epoch, granted, pre=True))
+        epoch = request.epoch if granted else state.epoch
+        effects.send_at_once.append(VoteReply(state.replica, request.sender, epoch, granted, pre=True))
+
+    def step_vote_request(self, request: VoteRequest, now: float, effects: EffectsBuilder) -> None:
+        """Grants or refuses a vote. The reply waits for the flush."""
+        state = self._state
+        if self._disturbs(request, now):
+            return
+        if request.epoch > state.epoch:
+            transitions.raise_epoch(state, request.epoch, now, effects)
+        granted = (
+            request.epoch == state.epoch
+            and state.vote in (0, request.sender)
+            and state.leader == 0
+            and self._up_to_date(request)
+        )
+        if granted and not state.vote:
+            state.vote = request.sender
+            effects.save = HardState(state.epoch, state.vote)
+            state.stand_at = now + state.election_timeout()
+        left = self._lease_left(now) if granted else 0.0
+        effects.send_after_flush.append(VoteReply(state.replica, request.sender, state.epoch, granted, lease_left=left))
+
+    def step_vote_reply(self, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
+        """Counts a vote or a pre-vote."""
+        state = self._state
+        if reply.epoch > state.epoch and not (reply.pre and reply.granted):
+            transitions.raise_epoch(state, reply.epoch, now, effects)
+        if state.leading is not None:
+            self._take_late_vote(state.leading, reply, now, effects)
+            return
+        ballot = state.ballot
+        if ballot is not None and not reply.granted and reply.pre == ballot.pre:
+            ballot.refused = True
+        if ballot is None or not reply.granted or (reply.pre, reply.epoch) != (ballot.pre, ballot.epoch):
+            return
+        ballot.grant(reply.sender, serve_from(state.timing, reply.lease_left, now))
+        if not ballot.won(state.membership):
+            return
+        if not ballot.pre:
+            self._become_leader(ballot, now, effects)
+        elif not state.hears_leader(now):
+            self.campaign(now, effects, ordered=False)
+
+    def may_stand(self) -> bool:
+        """Whether this replica votes and has its state."""
+        state = self._state
+        return state.is_voter(state.replica) and not state.missing.state
+
+    def start_pre_vote(self, now: float, effects: EffectsBuilder) -> None:
+        """Starts a pre-vote. The replica remains a follower and keeps its promises."""
+        state = self._state
+        if not self.may_stand():
+            state.ballot, state.stand_at = None, now + state.election_timeout()
+            return
+        if now < state.yields_until:
+            state.stand_at = state.yields_until
+            return
+        if state.role == "candidate":
+            transitions.become_follower(state, 0, now, effects)
+        state.ballot = Ballot(state.epoch + 1, pre=True)
+        state.ballot.grant(state.replica, NEVER)
+        state.stand_at = now + state.election_timeout()
+        if state.ballot.won(state.membership):
+            self.campaign(now, effects, ordered=False)
+        else:
+            effects.send_at_once.extend(state.ballot.requests(state.replica, state.membership, state.log))
+
+    def campaign(self, now: float, effects: EffectsBuilder, *, ordered: bool) -> None:
+        """Votes for itself in the next epoch, and requests votes once that is flushed.
+
+        A hand-over order is valid only for the very next epoch. Later attempts must wait for the old lease.
+        """
+        state = self._state
+        left = self._lease_left(now)
+        transitions.set_role(state, "candidate", state.epoch + 1, 0, now, effects)
+        state.vote = state.replica
+        effects.save = HardState(state.epoch, state.vote)
+        state.ballot = Ballot(state.epoch, ordered=ordered)
+        state.ballot.grant(state.replica, serve_from(state.timing, left, now))
+        state.stand_at = now + state.election_timeout()
+        if state.ballot.won(state.membership):
+            self._become_leader(state.ballot, now, effects)
+        else:
+            effects.send_after_flush.extend(state.ballot.requests(state.replica, state.membership, state.log))
+
+    def tick_leader(self, leading: Leadership, now: float, effects: EffectsBuilder) -> None:
+        """Ends the wait for old leases, or a hand-over that timed out."""
+        state = self._state
+        if not leading.waited and now >= leading.serve_from:
+            leading.waited = True
+            effects.role_changed = effects.role_changed or state.may_write()
+            transitions.continue_change(state, leading, effects)
+        self.continue_hand_over(leading, now, effects)
+        if leading.handing_to and now >= leading.hand_over_until:
+            transitions.become_follower(state, 0, now, effects)
+
+    def continue_hand_over(self, leading: Leadership, now: float, effects: EffectsBuilder) -> None:
+        """Starts a hand-over if this replica should not lead, and sends the order once the target has caught up."""
+        state = self._state
+        if not leading.handing_to and leading.waited:
+            if leading.retires:
+                self._hand_over(leading, leading.nearest(), now, effects)
+            elif state.log_only and (complete := leading.complete()):
+                self._hand_over(leading, complete, now, effects)
+        self._order_if_complete(leading, effects)
 
     def _yield_to(self, request: VoteRequest, now: float) -> None:
         """Lets a peer that would get this replica's vote campaign first.
@@ -32,170 +214,76 @@ class Elections(State):
         If both campaigned, the split vote would cost a whole election timeout. Between simultaneous candidates, the
         longer log wins, then the higher id.
         """
-        asks = self._ballot is not None
-        own = (self._log.last_epoch, self._log.last_position, self.replica)
+        state = self._state
+        asks = state.ballot is not None
+        own = (state.log.last_epoch, state.log.last_position, state.replica)
         if asks and own > (request.last_epoch, request.last_position, request.sender):
             return
-        self._yields_until = now + self._yield_seconds()
+        state.yields_until = now + self._yield_seconds()
         if asks:
-            self._ballot = None
-            self._stand_at = self._yields_until
-
-    def _step_vote_request(self, request: VoteRequest, now: float, duties: EffectsBuilder) -> None:
-        if self._disturbs(request, now):
-            return
-        if request.epoch > self.epoch:
-            self._raise_epoch(request.epoch, now, duties)
-        granted = (
-            request.epoch == self.epoch
-            and self.vote in (0, request.sender)
-            and self.leader == 0
-            and self._up_to_date(request)
-        )
-        if granted and not self.vote:
-            self.vote = request.sender
-            duties.save = HardState(self.epoch, self.vote)
-            self._stand_at = now + self._election_timeout()
-        left = self._lease_left(now) if granted else 0.0
-        duties.send_after_flush.append(VoteReply(self.replica, request.sender, self.epoch, granted, lease_left=left))
+            state.ballot = None
+            state.stand_at = state.yields_until
 
     def _disturbs(self, request: VoteRequest, now: float) -> bool:
         """Whether a non-member, unaware of its removal, is campaigning against a live leader."""
-        if request.ordered or self._is_voter(request.sender):
+        state = self._state
+        if request.ordered or state.is_voter(request.sender):
             return False
-        return self._leading is not None or self._hears_leader(now)
+        return state.leading is not None or state.hears_leader(now)
 
-    def _step_vote_reply(self, reply: VoteReply, now: float, duties: EffectsBuilder) -> None:
-        if reply.epoch > self.epoch and not (reply.pre and reply.granted):
-            self._raise_epoch(reply.epoch, now, duties)
-        if self._leading is not None:
-            self._take_late_vote(self._leading, reply, now, duties)
-            return
-        ballot = self._ballot
-        if ballot is not None and not reply.granted and reply.pre == ballot.pre:
-            ballot.refused = True
-        if ballot is None or not reply.granted or (reply.pre, reply.epoch) != (ballot.pre, ballot.epoch):
-            return
-        ballot.grant(reply.sender, serve_from(self.timing, reply.lease_left, now))
-        if not ballot.won(self.membership):
-            return
-        if not ballot.pre:
-            self._be_leader(ballot, now, duties)
-        elif not self._hears_leader(now):
-            self._campaign(now, duties, ordered=False)
-
-    def _take_late_vote(self, leading: Leadership, reply: VoteReply, now: float, duties: EffectsBuilder) -> None:
+    def _take_late_vote(self, leading: Leadership, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
         """Counts a vote that arrives after the election is won, since it may shorten the wait for old leases.
 
         A replica that has just restarted often votes first, and it reports a whole lease.
         """
-        if reply.granted and not reply.pre and reply.epoch == self.epoch and not leading.waited:
-            leading.voted(reply.sender, serve_from(self.timing, reply.lease_left, now))
-            self._tick_leader(leading, now, duties)
+        state = self._state
+        if reply.granted and not reply.pre and reply.epoch == state.epoch and not leading.waited:
+            leading.voted(reply.sender, serve_from(state.timing, reply.lease_left, now))
+            self.tick_leader(leading, now, effects)
 
-    @property
-    def electing(self) -> bool:
-        """Whether it awaits votes and has had no refusal, or has won and not yet committed its first entry."""
-        if self._leading is not None:
-            return self.commit < self._leading.first_of_epoch
-        return self._ballot is not None and not self._ballot.refused
-
-    @property
-    def only_epoch_start_unapplied(self) -> bool:
-        """Whether the one committed entry left to apply is the empty one that opens an epoch."""
-        return self.commit == self.applied + 1 and self._log.epoch_at(self.commit) != self._log.epoch_at(self.applied)
-
-    @property
-    def handing_over(self) -> bool:
-        """Whether it leads and has stopped serving for a successor."""
-        return self._leading is not None and bool(self._leading.handing_to)
-
-    def may_write(self) -> bool:
-        """Whether `propose` may be called. A refusal is an answer from state: it needs `may_read` as well."""
-        return self._leading is not None and self._leading.serves(self.applied)
-
-    def _may_stand(self) -> bool:
-        return self._is_voter(self.replica) and not self._missing.state
-
-    def _ask_around(self, now: float, duties: EffectsBuilder) -> None:
-        """Starts a pre-vote. The replica remains a follower and keeps its promises."""
-        if not self._may_stand():
-            self._ballot, self._stand_at = None, now + self._election_timeout()
-            return
-        if now < self._yields_until:
-            self._stand_at = self._yields_until
-            return
-        if self.role == "candidate":
-            self._be_follower(0, now, duties)
-        self._ballot = Ballot(self.epoch + 1, pre=True)
-        self._ballot.grant(self.replica, NEVER)
-        self._stand_at = now + self._election_timeout()
-        if self._ballot.won(self.membership):
-            self._campaign(now, duties, ordered=False)
-        else:
-            duties.send_at_once.extend(self._ballot.requests(self.replica, self.membership, self._log))
-
-    def _campaign(self, now: float, duties: EffectsBuilder, *, ordered: bool) -> None:
-        """Votes for itself in the next epoch, and requests votes once that is flushed.
-
-        A hand-over order is valid only for the very next epoch. Later attempts must wait for the old lease.
-        """
-        left = self._lease_left(now)
-        self._set_state("candidate", self.epoch + 1, 0, now, duties)
-        self.vote = self.replica
-        duties.save = HardState(self.epoch, self.vote)
-        self._ballot = Ballot(self.epoch, ordered=ordered)
-        self._ballot.grant(self.replica, serve_from(self.timing, left, now))
-        self._stand_at = now + self._election_timeout()
-        if self._ballot.won(self.membership):
-            self._be_leader(self._ballot, now, duties)
-        else:
-            duties.send_after_flush.extend(self._ballot.requests(self.replica, self.membership, self._log))
-
-    def _be_leader(self, ballot: Ballot, now: float, duties: EffectsBuilder) -> None:
-        self._ballot, self._stand_at = None, None
-        self._leading = Leadership(
-            self.replica,
-            self.epoch,
-            self._log,
-            history=self._history,
-            timing=self.timing,
-            contact=self._contact,
+    def _become_leader(self, ballot: Ballot, now: float, effects: EffectsBuilder) -> None:
+        state = self._state
+        state.ballot, state.stand_at = None, None
+        state.leading = Leadership(
+            state.replica,
+            state.epoch,
+            state.log,
+            history=state.history,
+            timing=state.timing,
+            contact=state.contact,
             now=now,
             ballot=ballot,
         )
-        self._set_state("leader", self.epoch, self.replica, now, duties)
-        self._append_own([Entry(self.epoch, self._log.last_position + 1, b"", FIRST_OF_EPOCH)], duties)
-        self._tick_leader(self._leading, now, duties)
+        transitions.set_role(state, "leader", state.epoch, state.replica, now, effects)
+        transitions.append_own(state, [Entry(state.epoch, state.log.last_position + 1, b"", FIRST_OF_EPOCH)], effects)
+        self.tick_leader(state.leading, now, effects)
 
-    def _tick_leader(self, leading: Leadership, now: float, duties: EffectsBuilder) -> None:
-        if not leading.waited and now >= leading.serve_from:
-            leading.waited = True
-            duties.role_changed = duties.role_changed or self.may_write()
-            self._go_on_with_change(leading, duties)
-        self._let_lead(leading, now, duties)
-        if leading.handing_to and now >= leading.hand_over_until:
-            self._be_follower(0, now, duties)
+    def _hand_over(self, leading: Leadership, to: int, now: float, effects: EffectsBuilder) -> None:
+        state = self._state
+        leading.handing_to, leading.hand_over_until = to, now + state.timing.election_max
+        effects.role_changed = True
+        self._order_if_complete(leading, effects)
+        transitions.wake(state, effects, (to,))
 
-    def _let_lead(self, leading: Leadership, now: float, duties: EffectsBuilder) -> None:
-        """Starts a hand-over if this replica should not lead, and sends the order once the target has caught up."""
-        if not leading.handing_to and leading.waited:
-            if leading.retires:
-                self._hand_over(leading, leading.nearest(), now, duties)
-            elif self.log_only and (complete := leading.complete()):
-                self._hand_over(leading, complete, now, duties)
-        self._order_if_complete(leading, duties)
-
-    def _hand_over(self, leading: Leadership, to: int, now: float, duties: EffectsBuilder) -> None:
-        leading.handing_to, leading.hand_over_until = to, now + self.timing.election_max
-        duties.role_changed = True
-        self._order_if_complete(leading, duties)
-        self._wake(duties, (to,))
-
-    def _order_if_complete(self, leading: Leadership, duties: EffectsBuilder) -> None:
+    def _order_if_complete(self, leading: Leadership, effects: EffectsBuilder) -> None:
+        state = self._state
         to = leading.handing_to
         if not to or leading.order_sent or not leading.waited:
             return
-        if leading.match_of(to) == self._log.last_position:
+        if leading.match_of(to) == state.log.last_position:
             leading.order_sent = True
-            duties.send_at_once.append(HandOver(self.replica, to, self.epoch))
+            effects.send_at_once.append(HandOver(state.replica, to, state.epoch))
+
+    def _up_to_date(self, request: VoteRequest) -> bool:
+        state = self._state
+        return (request.last_epoch, request.last_position) >= (state.log.last_epoch, state.log.last_position)
+
+    def _lease_left(self, now: float) -> float:
+        state = self._state
+        return lease_left(state.timing, state.contact.answered_at(), state.restarted_at, now)
+
+    def _yield_seconds(self) -> float:
+        """How long to yield to another candidate: much less than that candidate's retry interval."""
+        state = self._state
+        spread = state.timing.election_max - state.timing.election_min
+        return state.random.uniform(spread / 2, spread)

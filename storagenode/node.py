@@ -286,19 +286,23 @@ class StorageNode:
 
     def hand_over(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
         """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
-        avoided = avoiding.union(hosted.replica.installing_peers)
-        heard = {heir: self.last_heard(hosted.node_of(heir)) for heir in hosted.replica.heirs if heir not in avoided}
+        avoided = avoiding.union(hosted.replica.sending.installing_peers)
+        heard = {
+            heir: self.last_heard(hosted.node_of(heir))
+            for heir in hosted.replica.elections.heirs
+            if heir not in avoided
+        }
         others = [other for other in heard if other != hosted.replica.replica and heard[other] > NEVER]
         others.sort(key=lambda other: (hosted.node_of(other) in self.peers.short_nodes, -heard[other]))
         if hosted.replica.role != "leader" or not others:
             return 0
-        hosted.perform(hosted.replica.hand_over(others[0], self.clock.boottime()))
+        hosted.perform(hosted.replica.elections.hand_over(others[0], self.clock.boottime()))
         return others[0]
 
     def hand_over_to(self, hosted: HostedReplica, to: int) -> None:
         """Hand over leadership to replica `to`."""
         if hosted.replica.role == "leader":
-            hosted.perform(hosted.replica.hand_over(to, self.clock.boottime()))
+            hosted.perform(hosted.replica.elections.hand_over(to, self.clock.boottime()))
 
     def preferred_leader(self, partition: int) -> int:
         """The replica that should lead, as the catalog says, unless its disk is short of space; 0: any."""
@@ -469,7 +473,7 @@ class StorageNode:
             else:
                 _log.error("entries for a follower cannot be read: %s", error)
             entries, trimmed = (), False
-        link.fetched(hosted, hosted.replica.fetched(fetch.peer, entries))
+        link.fetched(hosted, hosted.replica.sending.fetched(fetch.peer, entries))
         if not (entries or trimmed):
             await self.sleep(READ_AGAIN_SECONDS)  # nothing else may ever wake the follower's lane
         if hosted.replica.has_for(fetch.peer):

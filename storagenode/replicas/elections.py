@@ -167,7 +167,7 @@ class ElectionTimers:
         """Whether all were checked: only some step down with each beat. That is safe, as the others have no lease."""
         extension, room = self._peers.lateness.extension(now), PARTITIONS_PER_TURN
         for hosted in led:
-            if (effects := hosted.replica.check_quorum(now, extension)) is not NOTHING:
+            if (effects := hosted.replica.elections.check_quorum(now, extension)) is not NOTHING:
                 hosted.perform(effects)
                 room -= 1
                 if not room:
@@ -249,7 +249,7 @@ class ElectionTimers:
             return False
         match = replica.match_of(to)
         behind = None if match is None else replica.last_position - match
-        return behind is not None and behind <= HAND_OVER_ENTRIES and to not in replica.installing_peers
+        return behind is not None and behind <= HAND_OVER_ENTRIES and to not in replica.sending.installing_peers
 
     async def run_deadlines(self) -> None:
         """Tick replicas when they asked for it, until cancelled."""

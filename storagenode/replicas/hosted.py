@@ -100,12 +100,12 @@ class HostedReplica:
     def lose_state(self) -> None:
         """Prepare to replace the store with one rebuilt on this node."""
         self.applying.clear()
-        self.perform(self.replica.lose_state(self._host.clock.boottime()))
+        self.perform(self.replica.snapshots.lose_state(self._host.clock.boottime()))
 
     def state_restored(self, parent: PartitionMachine | None = None) -> None:
         """The rebuilt store is in place: resume applying the log. `parent`: the state that it was derived from."""
         self.state_replaced(parent)
-        self.perform(self.replica.restored(self.partition.applied.position))
+        self.perform(self.replica.snapshots.restored(self.partition.applied.position))
 
     def state_replaced(self, parent: PartitionMachine | None = None) -> None:
         """The store now holds another state, from a snapshot."""
@@ -150,8 +150,8 @@ class HostedReplica:
         """Drop the replica. It stops answering and sending."""
         self.dropped = True
         now = self._host.clock.boottime()
-        self.perform(self.replica.step_down(now))
-        self.perform(self.replica.leader_gone(self.replica.epoch, now))
+        self.perform(self.replica.elections.step_down(now))
+        self.perform(self.replica.elections.leader_gone(self.replica.epoch, now))
         self._refuse_waiting()
         self.applying.clear()
 

@@ -260,7 +260,7 @@ class PeerLink:
         room = BATCH_BYTES
         while self._dirty and room > 0 and len(appends) < PARTITIONS_PER_TURN:
             hosted = next(iter(self._dirty))
-            made = hosted.replica.append_for(self._dirty.pop(hosted), room)
+            made = hosted.replica.sending.append_for(self._dirty.pop(hosted), room)
             if isinstance(made, Fetch):
                 self._fetching.add(hosted)
                 self._host.fetch(self, hosted, made)
@@ -313,7 +313,7 @@ class PeerLink:
             # for another try.
             if (hosted := self._host.hosted(partition, replica)) is not None:
                 self._fetching.discard(hosted)
-                hosted.replica.lane_broken(peer)
+                hosted.replica.sending.lane_broken(peer)
 
     def changed(self) -> None:
         """A lane has a new stream: what was in flight on the old one may not have arrived."""

@@ -93,7 +93,7 @@ class MembershipDriver:
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
         splits = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
-        if splits or not replica.may_change():
+        if splits or not replica.reconfiguration.may_change():
             return False
         step = next_step(
             record,
@@ -115,7 +115,7 @@ class MembershipDriver:
                 self._host.hand_over_to(hosted, step.replica)
             return False
         try:
-            effects = replica.change(step, now)
+            effects = replica.reconfiguration.change(step, now)
         except ValueError as error:
             _log.debug("partition %d: %s cannot be done yet: %s", hosted.partition_id, step, error)
             return False

@@ -219,7 +219,7 @@ class Peers:
         """A lane reconnected. Treat all unacknowledged entries as lost."""
         for hosted in self._host.hosted_all():
             if hosted.replica.role == "leader" and (peer := hosted.replica_on(link.node)) is not None:
-                hosted.replica.lane_broken(peer)
+                hosted.replica.sending.lane_broken(peer)
                 link.wake(hosted, peer)
 
     def not_followed(self, link: PeerLink, partitions: tuple[int, ...]) -> None:
@@ -228,7 +228,7 @@ class Peers:
             hosted = self._host.hosted(partition)
             peer = None if hosted is None or link.is_queued(hosted) else hosted.replica_on(link.node)
             if hosted is not None and peer is not None:
-                hosted.perform(hosted.replica.not_followed(peer))
+                hosted.perform(hosted.replica.sending.not_followed(peer))
 
     async def sleep(self, seconds: float) -> None:
         """Sleep for the given number of seconds."""
@@ -278,7 +278,7 @@ class Peers:
                 hosted.perform(hosted.replica.commit_heard(position, epoch))
         for partition, epoch in received.withdrawn:
             if (hosted := self._host.hosted(partition)) is not None:
-                hosted.perform(hosted.replica.leader_gone(epoch, self._host.clock.boottime()))
+                hosted.perform(hosted.replica.elections.leader_gone(epoch, self._host.clock.boottime()))
 
     def _take_votes(self, votes: replication_pb2.Votes, node: int) -> None:
         for request in votes.requests:

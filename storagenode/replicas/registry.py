@@ -241,7 +241,7 @@ class Replicas:
             hosted.want_schema(table)
         self._peers.opened(hosted)
         if founds and partition.preferred_leader in (0, place.replica):
-            hosted.perform(hosted.replica.stand(self._host.clock.boottime()))
+            hosted.perform(hosted.replica.elections.stand(self._host.clock.boottime()))
         self._host.role_changed(hosted)
         self._changed(partition.id)
 

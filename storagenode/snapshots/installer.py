@@ -257,7 +257,7 @@ class Installer:
             manifest = snapshot.manifest
             membership = Membership.decode(manifest.membership)
             hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
-            hosted.perform(hosted.replica.install(snapshot.position, manifest.epoch, membership))
+            hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
             try:
                 await self._keeper.flushed()
             except BaseException:
@@ -268,7 +268,7 @@ class Installer:
                 return
             restoration.place(hosted.store)
             hosted.state_replaced()
-            hosted.perform(hosted.replica.installed())
+            hosted.perform(hosted.replica.snapshots.installed())
             self.installed += 1
             await self._executor.run(partial(self._folder.remove_older, snapshot))
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)

@@ -268,7 +268,7 @@ class SnapshotKeeper:
         for partition, first in first_positions.items():
             hosted = self._host.hosted(partition)
             if hosted is not None and first > hosted.replica.first_position:
-                hosted.replica.trimmed(first)
+                hosted.replica.snapshots.trimmed(first)
 
     def _ask_installing(self) -> None:
         now = self._host.clock.boottime()
@@ -276,12 +276,12 @@ class SnapshotKeeper:
             return
         self._asked_at = now
         for hosted in self._host.hosted_all():
-            if not hosted.replica.has_waiting_peers:
+            if not hosted.replica.sending.has_waiting_peers:
                 continue
-            if hosted.replica.installing_peers:
-                hosted.perform(hosted.replica.ask_installing())
+            if hosted.replica.sending.installing_peers:
+                hosted.perform(hosted.replica.sending.ask_installing())
             if hosted.replica.membership.has_log_only:
-                hosted.perform(hosted.replica.tell_held(now))
+                hosted.perform(hosted.replica.sending.tell_held(now))
 
     # --- taking ---
 

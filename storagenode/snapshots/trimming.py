@@ -59,7 +59,7 @@ def first_needed(hosted: HostedReplica, log: NodeLog, sending: int | None, count
         return needed
     for peer in [member.replica for member in replica.membership.members if member.replica != replica.replica]:
         match = replica.match_of(peer)
-        if match is not None and peer not in replica.installing_peers and counts(hosted.node_of(peer)):
+        if match is not None and peer not in replica.sending.installing_peers and counts(hosted.node_of(peer)):
             needed = min(needed, match + 1)
     return needed
 

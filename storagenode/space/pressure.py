@@ -119,7 +119,9 @@ class Pressure:
         }
         if host.flusher.full and not quorum_has_room(replica.membership, able.__contains__):
             return []  # this node cannot record its vote, so nobody would win; it can still serve reads
-        return [heir for heir in replica.heirs if heir in able and heir not in replica.installing_peers]
+        return [
+            heir for heir in replica.elections.heirs if heir in able and heir not in replica.sending.installing_peers
+        ]
 
     def _hand_over(self) -> bool:
         """Start hand-overs until a window of them is under way; whether any is."""

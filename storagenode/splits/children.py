@@ -115,7 +115,7 @@ class Children:
             child.state_restored(parent.partition)
             # Leadership ends with the process, so no earlier run can have led the child's first epoch.
             if parent.replica.role == "leader" and parent.replica.epoch == seal.epoch:
-                child.perform(child.replica.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
+                child.perform(child.replica.elections.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
 
 
 def _membership(seal: SealCommand, side: int) -> Membership:

@@ -150,7 +150,11 @@ class Coordinator:
                 place = self._topology().nodes.get(hosted.node_of(voter))
                 return f"Node {hosted.node_of(voter) if place is None else place.name} {reply.obstacle}."
         replica = hosted.replica
-        if replica.membership.learners or not replica.may_change() or replica.replica not in replica.membership.voters:
+        if (
+            replica.membership.learners
+            or not replica.reconfiguration.may_change()
+            or replica.replica not in replica.membership.voters
+        ):
             return MEMBERS_CHANGE
         return "" if is_majority(replica.membership, present) else NO_MAJORITY
 

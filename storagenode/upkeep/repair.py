@@ -234,9 +234,11 @@ class Repairs:
         for source in sorted(others, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
                 return False
-            replica.want_state(max(hosted.damage.covers, self._host.log.snapshot_position(hosted.partition_id)))
+            replica.snapshots.want_state(
+                max(hosted.damage.covers, self._host.log.snapshot_position(hosted.partition_id))
+            )
             hopeful |= await self._installer.mend(hosted, source)
-            replica.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
+            replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
             if not hosted.damage.reason:
                 return True
         if not hopeful:

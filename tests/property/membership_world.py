@@ -44,15 +44,15 @@ class MembershipWorld(World):
         if not self.stormy:
             return
         for node in self.nodes.values():
-            if node.member is not None and node.member.replica.may_change():
+            if node.member is not None and node.member.replica.reconfiguration.may_change():
                 node.later(0.0, partial(self._change, node))
         self._drop_someone()
         self.after(self.random.uniform(0.05, 0.5), self.reshape)
 
     def _change(self, node: Node) -> None:
         replica = node.alive().replica
-        if replica.may_change() and (change := self._choose(node)) is not None:
-            node.alive().perform(replica.change(change, node.now))
+        if replica.reconfiguration.may_change() and (change := self._choose(node)) is not None:
+            node.alive().perform(replica.reconfiguration.change(change, node.now))
 
     def _choose(self, node: Node) -> Change | None:
         replica = node.alive().replica
@@ -146,7 +146,7 @@ class MembershipWorld(World):
 
     def _check_node(self, node: Node, member: MemberShell) -> None:
         super()._check_node(node, member)
-        history = member.replica._history
+        history = member.replica.history
         if history.position >= member.replica.first_position:
             entry = member.log[history.position - 1] if history.position <= len(member.log) else None
             if entry is None or entry.kind != MEMBERSHIP or entry.payload != history.current.encode():

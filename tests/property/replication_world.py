@@ -120,15 +120,15 @@ class Node:
     def beat(self) -> None:
         """The beat timer: beats to every peer, overdue elections, the leader's majority."""
         member, world = self.alive(), self.world
-        member.perform(member.replica.check_quorum(self.now))
+        member.perform(member.replica.elections.check_quorum(self.now))
         for peer, beats in self.follows.items():
             if PARTITION in beats.overdue(self.now):
                 assert peer != self.number
-                member.perform(member.replica.stand(self.now))
+                member.perform(member.replica.elections.stand(self.now))
         self.send_beats()
         if world.random.random() < 0.3:
-            member.perform(member.replica.ask_installing())
-            member.perform(member.replica.tell_held(self.now))
+            member.perform(member.replica.sending.ask_installing())
+            member.perform(member.replica.sending.tell_held(self.now))
         if world.trims and world.random.random() < 0.5:
             self.trim()
         self.later(world.timing.beat / self.rate, self.beat)
@@ -173,7 +173,7 @@ class Node:
     def hear_rumour(self) -> None:
         """The leader is said to be gone. Sometimes the process ends over it."""
         member = self.alive()
-        member.perform(member.replica.leader_gone(member.replica.epoch, self.now))
+        member.perform(member.replica.elections.leader_gone(member.replica.epoch, self.now))
         if self.world.random.random() < 0.3:
             self.crash(machine=False)
             self.start()
@@ -181,7 +181,7 @@ class Node:
     def stand(self) -> None:
         """Stands out of turn."""
         member = self.alive()
-        member.perform(member.replica.stand(self.now))
+        member.perform(member.replica.elections.stand(self.now))
 
     def send_beats(self) -> None:
         """One beat to each peer."""
@@ -203,12 +203,12 @@ class Node:
                 for _, epoch, position in answer.commits:
                     member.perform(member.replica.commit_heard(position, epoch))
                 for _, epoch in answer.withdrawn:
-                    member.perform(member.replica.leader_gone(epoch, self.now))
+                    member.perform(member.replica.elections.leader_gone(epoch, self.now))
             case BeatReply():
                 for _ in self.leads[sender].answered(content, self.now):
                     for peer in member.replica.membership.members:
                         if self.world.places[peer.replica] == sender:
-                            member.perform(member.replica.not_followed(peer.replica))
+                            member.perform(member.replica.sending.not_followed(peer.replica))
             case _:
                 if isinstance(content, AppendReply):
                     self.lane_busy.pop(content.sender, None)
@@ -256,7 +256,7 @@ class Node:
         """No answer came."""
         if self.lane_busy.get(peer) == token:
             del self.lane_busy[peer]
-            self.alive().replica.lane_broken(peer)
+            self.alive().replica.sending.lane_broken(peer)
 
     def flush(self) -> None:
         """The flush that was under way ends; what came since is the next one's."""
@@ -396,7 +396,9 @@ class World:
         elif fault == "freeze":
             node.frozen_until = self.time + length
         elif fault in AT_LEADERS and node.member is not None and node.member.replica.role == "leader":
-            to = self.random.choice([heir for heir in node.member.replica.heirs if heir != node.replica] or [0])
+            to = self.random.choice(
+                [heir for heir in node.member.replica.elections.heirs if heir != node.replica] or [0]
+            )
             if to and self.random.random() < 0.7:
                 self.cut[self.places[to], node.number] = self.time + length
             if to and fault == "hand over":
@@ -407,8 +409,8 @@ class World:
 
     def _hand_over(self, node: Node, to: int) -> None:
         member = node.alive()
-        if member.replica.role == "leader" and to in member.replica.heirs:
-            member.perform(member.replica.hand_over(to, node.now))
+        if member.replica.role == "leader" and to in member.replica.elections.heirs:
+            member.perform(member.replica.elections.hand_over(to, node.now))
 
     def _rumour(self, candidate: int) -> None:
         """Followers hear that their leader is gone, and one stands at once: leases alone keep the promises then."""

@@ -12,9 +12,8 @@ import pytest
 from tests.property.membership_world import MembershipWorld
 from tests.property.replication_world import ViolationError
 from tests.property.test_membership import storm
-from trizone.replication import quorum
-from trizone.replication.duties import EffectsBuilder
-from trizone.replication.effects import Effects
+from trizone.replication import quorum, transitions
+from trizone.replication.effects import Effects, EffectsBuilder
 from trizone.replication.elections import Elections
 from trizone.replication.history import History
 from trizone.replication.leadership import Leadership
@@ -68,7 +67,7 @@ def takes_an_old_replicas_acknowledgement_for_its_successors(patch: pytest.Monke
 def stands_without_being_a_voter(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
     """Learners and removed replicas seek leadership as voters do."""
     world.faults = ("isolate", "freeze", "rumour")
-    patch.setattr(Elections, "_may_stand", lambda self: not self._missing.state)
+    patch.setattr(Elections, "may_stand", lambda self: not self._state.missing.state)
 
 
 def keeps_a_membership_that_was_replaced(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:
@@ -79,12 +78,12 @@ def keeps_a_membership_that_was_replaced(patch: pytest.MonkeyPatch, _: Membershi
 def leaves_a_joint_membership_before_it_is_committed(patch: pytest.MonkeyPatch, world: MembershipWorld) -> None:
     """The leader goes on to the new voters at once."""
     world.faults = ("isolate", "crash")
-    original: Any = Replica._append_membership
+    original: Any = transitions.append_membership
 
     def append(self: Replica, membership: Membership, duties: EffectsBuilder) -> None:
         original(self, replace(membership, old_voters=()), duties)
 
-    patch.setattr(Replica, "_append_membership", append)
+    patch.setattr(transitions, "append_membership", append)
 
 
 def serves_without_a_state(patch: pytest.MonkeyPatch, _: MembershipWorld) -> None:

@@ -12,15 +12,17 @@ import pytest
 
 from tests.property.replication_world import ViolationError, World
 from tests.property.test_replication import storm
-from trizone.replication.duties import EffectsBuilder
-from trizone.replication.effects import Effects
+from trizone.replication import transitions
+from trizone.replication.effects import Effects, EffectsBuilder
 from trizone.replication.election import Ballot
+from trizone.replication.elections import Elections
 from trizone.replication.heartbeats import BeatReply, FollowerBeats, LeaderBeats
 from trizone.replication.leadership import Leadership
 from trizone.replication.membership import Membership
 from trizone.replication.messages import VoteRequest
 from trizone.replication.missing import SnapshotNeed
 from trizone.replication.replica import Replica
+from trizone.replication.snapshots import SnapshotRules
 from trizone.replication.timing import Timing
 
 SEEDS = 40
@@ -79,10 +81,10 @@ def acknowledges_before_the_flush(_: pytest.MonkeyPatch, world: World) -> None:
 def votes_for_any_log(patch: pytest.MonkeyPatch, _: World) -> None:
     """A voter does not compare logs."""
 
-    def up_to_date(_self: Replica, _request: VoteRequest) -> bool:
+    def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
 
-    patch.setattr(Replica, "_up_to_date", up_to_date)
+    patch.setattr(Elections, "_up_to_date", up_to_date)
 
 
 def counts_its_own_unflushed_log(patch: pytest.MonkeyPatch, _: World) -> None:
@@ -100,17 +102,17 @@ def applies_before_the_flush(patch: pytest.MonkeyPatch, _: World) -> None:
         self.durable = durable
         return effects
 
-    original: Any = Replica._done
-    patch.setattr(Replica, "_done", done)
+    original: Any = transitions.finish
+    patch.setattr(transitions, "finish", done)
 
 
 def believes_a_commit_beyond_what_matches(patch: pytest.MonkeyPatch, _: World) -> None:
     """A follower takes the leader's commit for entries that it has not compared."""
 
     def hear(self: Replica, position: int) -> None:
-        self._commit_to(min(position, self._log.last_position))
+        transitions.commit_to(self, min(position, self.last_position))
 
-    patch.setattr(Replica, "_hear_commit", hear)
+    patch.setattr(transitions, "hear_commit", hear)
 
 
 def ignores_drift(patch: pytest.MonkeyPatch, world: World) -> None:
@@ -125,27 +127,27 @@ def stands_without_its_state(patch: pytest.MonkeyPatch, world: World) -> None:
     """A replica that lost its state forgets that."""
     world.trims, world.faults = True, ("machine",)
 
-    def ask_around(self: Replica, now: float, duties: EffectsBuilder) -> None:
-        missing, self._missing = self._missing, SnapshotNeed(False, None)
+    def ask_around(self: Elections, now: float, duties: EffectsBuilder) -> None:
+        missing, self._state.missing = self._state.missing, SnapshotNeed(False, None)
         original(self, now, duties)
-        self._missing = missing
+        self._state.missing = missing
 
-    original: Any = Replica._ask_around
-    patch.setattr(Replica, "_ask_around", ask_around)
+    original: Any = Elections.start_pre_vote
+    patch.setattr(Elections, "start_pre_vote", ask_around)
 
 
 def keeps_a_log_that_parted_from_the_snapshot(patch: pytest.MonkeyPatch, world: World) -> None:
     """What a follower has beyond an installed snapshot stays, though the snapshot is of another log."""
     world.trims, world.faults = True, ("isolate", "crash")
 
-    def install(self: Replica, position: int, epoch: int, membership: Membership) -> Effects:
-        if position <= self.last_position:
-            epoch = self._log.epoch_at(position) or epoch
+    def install(self: SnapshotRules, position: int, epoch: int, membership: Membership) -> Effects:
+        if position <= self._state.last_position:
+            epoch = self._state.epoch_at(position) or epoch
         effects: Effects = original(self, position, epoch, membership)
         return effects
 
-    original: Any = Replica.install
-    patch.setattr(Replica, "install", install)
+    original: Any = SnapshotRules.install
+    patch.setattr(SnapshotRules, "install", install)
 
 
 MUTANTS: list[Mutant] = [

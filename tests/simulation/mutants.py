@@ -21,7 +21,9 @@ from tests.simulation.shape import Shape
 from trizone.cluster.topology import CatalogUpdate
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
+from trizone.replication import following, transitions
 from trizone.replication.effects import HardState
+from trizone.replication.elections import Elections
 from trizone.replication.heartbeats import BeatReply, LeaderBeats
 from trizone.replication.leadership import Leadership
 from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
@@ -146,9 +148,9 @@ def believe_a_commit_beyond_what_matches() -> Iterator[None]:
     """A follower takes its leader's commit for entries that it has not compared."""
 
     def hear(self: Replica, position: int) -> None:
-        self._commit_to(min(position, self._log.last_position))
+        transitions.commit_to(self, min(position, self.last_position))
 
-    with patched(Replica, "_hear_commit", lambda _: hear):
+    with patched(transitions, "hear_commit", lambda _: hear):
         yield
 
 
@@ -161,16 +163,16 @@ def ignore_the_epoch_on_append() -> Iterator[None]:
 
     def make(original: Any) -> Any:
         def step(self: Replica, message: Append, now: float, duties: Any) -> None:
-            if message.epoch >= self.epoch or self._leading is not None:
+            if message.epoch >= self.epoch or self.leading is not None:
                 original(self, message, now, duties)
                 return
-            accepted, match, hint = self._take(message, duties)
+            accepted, match, hint = following._accept(self, message, duties)
             reply = AppendReply(self.replica, message.sender, message.epoch, accepted, match, hint)
             duties.send_after_flush.append(reply)
 
         return step
 
-    with patched(Replica, "_step_append", make):
+    with patched(following, "step_append", make):
         yield
 
 
@@ -178,10 +180,10 @@ def ignore_the_epoch_on_append() -> Iterator[None]:
 def vote_for_any_log() -> Iterator[None]:
     """A voter does not compare logs."""
 
-    def up_to_date(_self: Replica, _request: VoteRequest) -> bool:
+    def up_to_date(_self: Elections, _request: VoteRequest) -> bool:
         return True
 
-    with patched(Replica, "_up_to_date", lambda _: up_to_date):
+    with patched(Elections, "_up_to_date", lambda _: up_to_date):
         yield
 
 
@@ -222,7 +224,7 @@ def one_beat_renews_every_lease() -> Iterator[None]:
     def lane_changed(self: Peers, link: PeerLink) -> None:
         for hosted in self._host.hosted_all():
             if (peer := hosted.replica_on(link.node)) is not None:
-                hosted.replica.lane_broken(peer)
+                hosted.replica.sending.lane_broken(peer)
 
     with (
         patched(LeaderBeats, "answered", make),

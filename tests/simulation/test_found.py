@@ -132,7 +132,9 @@ def test_a_change_of_members_that_was_cut_short_does_not_keep_a_replica_of_a_tab
                 network.cut(name, member.name)
         agreed, node = hosted.replica.membership, made.node(name).node
         assert node is not None
-        hosted.perform(hosted.replica.change(AddLearner(Member(1 << 30, 1 << 30)), node.clock.boottime()))
+        hosted.perform(
+            hosted.replica.reconfiguration.change(AddLearner(Member(1 << 30, 1 << 30)), node.clock.boottime())
+        )
         assert hosted.replica.membership.version > agreed.version
         await made.client.call("DeleteTable", {"TableName": "more"})
         gone = partial(holds_none, made, hosted.partition_id)

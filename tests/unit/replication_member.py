@@ -182,31 +182,31 @@ class Member:
 
     def append_for(self, peer: int, max_bytes: int = 1 << 20) -> Append | None:
         """The next message for a peer whose lane is free, read from the log if need be."""
-        made = self.replica.append_for(peer, max_bytes)
+        made = self.replica.sending.append_for(peer, max_bytes)
         if not isinstance(made, Fetch):
             return made
         assert made.first_position >= self.disk.first, "fetches what was trimmed"
         end = made.first_position + max(1, made.max_bytes // 64)
-        return self.replica.fetched(made.peer, tuple(self.log[made.first_position - 1 : end - 1]))
+        return self.replica.sending.fetched(made.peer, tuple(self.log[made.first_position - 1 : end - 1]))
 
     def trim(self, first: int) -> None:
         """A snapshot of what is applied is made, and the log before `first` goes."""
         if not self.replica.log_only:
             self.disk.snapshot = self.disk.applied
         self.disk.first = first
-        self.replica.trimmed(first)
+        self.replica.snapshots.trimmed(first)
 
     def begin_install(self, entries: list[Entry], membership: Membership) -> None:
         """A snapshot of a log that begins with these entries, and of that membership, is durable here."""
         assert self.install is not None
         self.install = None
         self.to_apply.clear()
-        self.perform(self.replica.install(entries[-1].position, entries[-1].epoch, membership), entries)
+        self.perform(self.replica.snapshots.install(entries[-1].position, entries[-1].epoch, membership), entries)
 
     def finish_install(self) -> None:
         """Its record is flushed: its state takes the place of the old one."""
         self.disk.applied = self.disk.snapshot
-        self.perform(self.replica.installed())
+        self.perform(self.replica.snapshots.installed())
 
     def settle(self) -> None:
         """Flushes, loads and applies until nothing waits."""

@@ -34,6 +34,10 @@ class FakeCore:
     def has_for(self, peer: int) -> bool:
         return peer == OTHER and not self.sent
 
+    @property
+    def sending(self):
+        return self
+
     def append_for(self, peer: int, _max_bytes: int) -> Fetch:
         return Fetch(peer, 5, 100)
 

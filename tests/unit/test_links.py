@@ -59,7 +59,7 @@ class Replica:
 
     def __init__(self) -> None:
         self.partition_id = PARTITION
-        self.replica = self
+        self.replica = self.sending = self
         self.heard: list[AppendReply] = []
         self.broken: list[int] = []
         self.news = asyncio.Event()

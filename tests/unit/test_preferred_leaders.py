@@ -53,9 +53,9 @@ class Host:
             handing_over=False,
             membership=MEMBERS,
             last_position=50,
-            installing_peers=(),
+            sending=SimpleNamespace(installing_peers=()),
             match_of=lambda _: self.matched,
-            check_quorum=self._check_quorum,
+            elections=SimpleNamespace(check_quorum=self._check_quorum),
         )
         return SimpleNamespace(
             partition_id=partition,
@@ -167,7 +167,7 @@ def test_a_leader_that_was_just_elected_waits() -> None:
         lambda host: setattr(host, "preferred", 9),
         lambda host: setattr(host, "matched", 50 - HAND_OVER_ENTRIES - 1),
         lambda host: setattr(host, "matched", None),
-        lambda host: setattr(host.replicas[0].replica, "installing_peers", (2,)),
+        lambda host: setattr(host.replicas[0].replica.sending, "installing_peers", (2,)),
         lambda host: host.leads.pop(12),
         lambda host: setattr(host.leads[12], "answered", lambda *_: ()),
         lambda host: setattr(host.replicas[0], "serving", False),

@@ -60,7 +60,7 @@ def leading(disk: Disk | None = None, contact: Contact | None = None, memory_byt
     """Replica 1 as a serving leader with the help of 2; all flushed and applied."""
     it = member(disk, contact, memory_bytes)
     epoch = it.replica.epoch + 1
-    it.perform(it.replica.stand(0.0))
+    it.perform(it.replica.elections.stand(0.0))
     it.perform(it.replica.step(VoteReply(2, 1, epoch, True, pre=True), 0.0))
     it.flush()
     it.perform(it.replica.step(VoteReply(2, 1, epoch, True), 0.0))
@@ -81,14 +81,14 @@ def acknowledge(it: Member, peer: int) -> None:
 def test_a_single_voter_leads_at_once() -> None:
     """It asks nobody, commits on its own flush, and its lease never ends."""
     it = Member(1, Membership((1,)), TIMING)
-    it.perform(it.replica.stand(0.0))
+    it.perform(it.replica.elections.stand(0.0))
     assert (it.replica.role, it.replica.epoch, it.outbox) == ("leader", 1, [])
     assert it.replica.commit == 0
     it.settle()
     it.perform(it.replica.tick(1.0))
     assert it.replica.may_write()
     assert it.replica.may_read(1e6)
-    assert it.replica.check_quorum(1e6) is NOTHING
+    assert it.replica.elections.check_quorum(1e6) is NOTHING
     it.perform(it.replica.propose([b"a", b"b"], 2.0))
     assert it.replica.commit == 1
     it.settle()
@@ -102,11 +102,11 @@ def test_a_peer_far_behind_is_fed_from_the_log() -> None:
     it = leading(disk)
     it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
     assert it.woken.count(3) == 1
-    fetch = it.replica.append_for(3, 500)
+    fetch = it.replica.sending.append_for(3, 500)
     assert fetch == Fetch(3, 5, 500)
     assert not it.replica.has_for(3)
-    assert it.replica.append_for(3, 500) is None
-    made = it.replica.fetched(3, entries(5, 7))
+    assert it.replica.sending.append_for(3, 500) is None
+    made = it.replica.sending.fetched(3, entries(5, 7))
     assert isinstance(made, Append)
     assert (made.previous_position, made.previous_epoch, made.entries) == (4, 1, entries(5, 7))
 
@@ -118,16 +118,16 @@ def test_a_read_that_does_not_fit_is_dropped(read: tuple[Entry, ...]) -> None:
     """Nothing is sent, and the peer can be served anew."""
     it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
     it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
-    it.replica.append_for(3, 500)
-    assert it.replica.fetched(3, read) is None
-    assert it.replica.append_for(3, 500) == Fetch(3, 5, 500)
+    it.replica.sending.append_for(3, 500)
+    assert it.replica.sending.fetched(3, read) is None
+    assert it.replica.sending.append_for(3, 500) == Fetch(3, 5, 500)
 
 
 def test_a_leader_tells_what_its_peers_have_and_nothing_of_itself() -> None:
     """Whoever trims the log asks for every member of the partition."""
     it = leading()
     assert [it.replica.match_of(replica) for replica in (1, 2, 3)] == [None, it.replica.last_position, 0]
-    it.perform(it.replica.step_down(1.0))
+    it.perform(it.replica.elections.step_down(1.0))
     assert it.replica.match_of(2) is None
 
 
@@ -135,11 +135,11 @@ def test_a_read_that_nobody_waits_for_is_dropped() -> None:
     """The lane broke, or leadership ended, before the read came back."""
     it = leading(Disk(HardState(1, 2), list(entries(1, 9)), applied=9))
     it.perform(it.replica.step(AppendReply(3, 1, 2, False, 4, 1), 1.0))
-    it.replica.append_for(3, 500)
-    it.replica.lane_broken(3)
-    assert it.replica.fetched(3, entries(5, 7)) is None
-    it.perform(it.replica.step_down(1.0))
-    assert it.replica.fetched(3, entries(5, 7)) is None
+    it.replica.sending.append_for(3, 500)
+    it.replica.sending.lane_broken(3)
+    assert it.replica.sending.fetched(3, entries(5, 7)) is None
+    it.perform(it.replica.elections.step_down(1.0))
+    assert it.replica.sending.fetched(3, entries(5, 7)) is None
 
 
 def test_a_peer_that_needs_trimmed_entries_is_asked_whether_it_takes_the_lowest() -> None:
@@ -154,26 +154,26 @@ def test_a_peer_that_needs_trimmed_entries_is_asked_whether_it_takes_the_lowest(
         applied=20,
         now=0.0,
     )
-    replica.stand(0.0)
+    replica.elections.stand(0.0)
     replica.step(VoteReply(2, 1, 5, True, pre=True), 0.0)
     replica.step(VoteReply(2, 1, 5, True), 0.0)
-    replica.append_for(3, 500)
+    replica.sending.append_for(3, 500)
     replica.step(AppendReply(3, 1, 5, False, 3, 1), 0.0)
     lowest = Append(1, 3, 5, 9, 3, (), 20, lowest=True, membership=THREE)
-    assert replica.append_for(3, 500) == lowest
+    assert replica.sending.append_for(3, 500) == lowest
     assert not replica.has_for(3)
     replica.step(AppendReply(3, 1, 5, False, 3, 1), 0.0)
-    assert replica.installing_peers == (3,)
+    assert replica.sending.installing_peers == (3,)
     assert not replica.has_for(3)
-    assert replica.append_for(3, 500) is None
-    assert replica.ask_installing().wake_peers == (3,)
-    assert replica.append_for(3, 500) == lowest
+    assert replica.sending.append_for(3, 500) is None
+    assert replica.sending.ask_installing().wake_peers == (3,)
+    assert replica.sending.append_for(3, 500) == lowest
     replica.step(AppendReply(3, 1, 5, True, 12), 0.0)
-    assert not replica.installing_peers
-    assert replica.append_for(3, 500) == Fetch(3, 13, 500)
-    replica.append_for(2, 500)
+    assert not replica.sending.installing_peers
+    assert replica.sending.append_for(3, 500) == Fetch(3, 13, 500)
+    replica.sending.append_for(2, 500)
     replica.step(AppendReply(2, 1, 5, False, 9, 3), 0.0)
-    assert replica.append_for(2, 500) == Fetch(2, 10, 500)
+    assert replica.sending.append_for(2, 500) == Fetch(2, 10, 500)
 
 
 def test_a_restarted_follower_reads_what_it_has_to_apply() -> None:
@@ -220,12 +220,12 @@ def test_memory_is_bounded_for_a_dead_peer() -> None:
         acknowledge(it, 2)
         it.settle()
     assert it.replica.applied == 41
-    made = it.replica.append_for(3, 1 << 20)
+    made = it.replica.sending.append_for(3, 1 << 20)
     assert isinstance(made, Fetch)
     last = it.replica.last_position
-    it.replica.fetched(3, ())
+    it.replica.sending.fetched(3, ())
     it.perform(it.replica.step(AppendReply(3, 1, 1, True, last - 10), 1.0))
-    made = it.replica.append_for(3, 1 << 20)
+    made = it.replica.sending.append_for(3, 1 << 20)
     assert isinstance(made, Append)
     assert len(made.entries) == 10
 
@@ -247,8 +247,8 @@ def test_steps_down_when_no_majority_answers() -> None:
     contact = FakeContact()
     it = leading(contact=contact)
     contact.confirmed[3] = 2.0
-    assert it.replica.check_quorum(2.0 + TIMING.election_min - 0.001) is NOTHING
-    assert it.replica.check_quorum(2.0 + TIMING.election_min + 0.001).role_changed
+    assert it.replica.elections.check_quorum(2.0 + TIMING.election_min - 0.001) is NOTHING
+    assert it.replica.elections.check_quorum(2.0 + TIMING.election_min + 0.001).role_changed
     assert (it.replica.role, it.replica.leader, it.replica.epoch) == ("follower", 0, 1)
     assert contact.told[-1] == (1, 0, False)
 
@@ -275,7 +275,7 @@ def test_the_longest_lease_is_waited_for() -> None:
     """The candidate's own promise counts as well as the votes'."""
     contact = FakeContact()
     it = member(contact=contact)
-    it.perform(it.replica.stand(5.0))
+    it.perform(it.replica.elections.stand(5.0))
     contact.answered = 4.9
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 5.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.1), 5.1))
@@ -300,12 +300,12 @@ def test_an_order_holds_for_one_epoch() -> None:
 def test_a_leader_that_waits_gives_no_order() -> None:
     """Its target would skip leases that it has not outwaited itself."""
     it = member()
-    it.perform(it.replica.stand(0.0))
+    it.perform(it.replica.elections.stand(0.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, pre=True), 0.0))
     it.perform(it.replica.step(VoteReply(2, 1, 1, True, lease_left=0.5), 0.0))
     acknowledge(it, 2)
     it.sent()
-    it.perform(it.replica.hand_over(2, 0.1))
+    it.perform(it.replica.elections.hand_over(2, 0.1))
     assert not any(isinstance(message, HandOver) for message in it.sent())
     it.perform(it.replica.tick(0.6))
     assert [type(message) for message in it.sent()] == [HandOver]
@@ -346,8 +346,8 @@ def test_idle_replicas_want_no_tick() -> None:
 
 MISUSES: list[tuple[Callable[[], Member], Callable[[Replica], object]]] = [
     (member, lambda replica: replica.propose([b"x"], 0.0)),
-    (member, lambda replica: replica.hand_over(2, 0.0)),
-    (leading, lambda replica: replica.hand_over(1, 0.0)),
+    (member, lambda replica: replica.elections.hand_over(2, 0.0)),
+    (leading, lambda replica: replica.elections.hand_over(1, 0.0)),
     (member, lambda replica: replica.applied_to(5)),
     (leading, lambda replica: replica.step(Append(2, 1, 1, 0, 0, (), 0), 0.0)),
 ]
@@ -367,7 +367,7 @@ def test_who_was_about_to_stand_and_hears_its_leader_once_more_waits_for_beats_a
     one = member(contact=contact)
     one.perform(one.replica.step(Append(2, 1, 1, 0, 0, entries(1, 1), 0), 0.0))
     contact.told.clear()
-    one.perform(one.replica.stand(10.0))
+    one.perform(one.replica.elections.stand(10.0))
     assert one.replica.deadline() is not None
     one.perform(one.replica.step(Append(2, 1, 1, 1, 1, (), 0), 10.1))
     assert one.replica.deadline() is None

@@ -187,7 +187,7 @@ class Stage:
     # Commands
 
     def do_stand(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.stand, self.now)
+        self.call(int(number), self.members[int(number)].replica.elections.stand, self.now)
 
     def do_deliver(self, *words: str) -> None:
         while messages := list(self.chosen(words)):
@@ -205,7 +205,7 @@ class Stage:
             if isinstance(message, Append | AppendReply):
                 self.busy.discard(lane)
                 if lane[0] in self.members:
-                    self.members[lane[0]].replica.lane_broken(lane[1])
+                    self.members[lane[0]].replica.sending.lane_broken(lane[1])
 
     def do_flush(self, *words: str) -> None:
         for number in self.numbers(words):
@@ -250,7 +250,7 @@ class Stage:
         self.disks[int(number)].applied = 0
 
     def do_ask(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.ask_installing)
+        self.call(int(number), self.members[int(number)].replica.sending.ask_installing)
 
     def do_lanes(self, *words: str) -> None:
         max_bytes = 1 if "one" in words else 1 << 20
@@ -293,13 +293,13 @@ class Stage:
                 self.call(to, follower.commit_heard, position, epoch)
             for _, epoch in answer.withdrawn:
                 self.lines.append(f"{to} hears that {sender} no longer leads epoch {epoch}")
-                self.call(to, follower.leader_gone, epoch, self.now)
+                self.call(to, follower.elections.leader_gone, epoch, self.now)
             for _ in beats.answered(answer.reply, self.now):
                 self.lines.append(f"{to} does not follow {sender}")
-                self.call(sender, leader.not_followed, to)
+                self.call(sender, leader.sending.not_followed, to)
 
     def do_quorum(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.check_quorum, self.now)
+        self.call(int(number), self.members[int(number)].replica.elections.check_quorum, self.now)
 
     def do_crash(self, number: str) -> None:
         del self.members[int(number)]
@@ -309,10 +309,10 @@ class Stage:
         self.start(int(number), self.now)
 
     def do_hand_over(self, number: str, to: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.hand_over, int(to), self.now)
+        self.call(int(number), self.members[int(number)].replica.elections.hand_over, int(to), self.now)
 
     def do_step_down(self, number: str) -> None:
-        self.call(int(number), self.members[int(number)].replica.step_down, self.now)
+        self.call(int(number), self.members[int(number)].replica.elections.step_down, self.now)
 
     def do_join(self, number: str, *kind: str) -> None:
         if kind:
@@ -329,7 +329,7 @@ class Stage:
         else:
             change = Promote(tuple(map(int, words)))
         try:
-            self.call(int(number), replica.change, change, self.now)
+            self.call(int(number), replica.reconfiguration.change, change, self.now)
         except ValueError as error:
             self.lines.append(f"  refused: {error}")
 

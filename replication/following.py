@@ -1,0 +1,69 @@
+"""The follower's half of log replication: accepts or rejects a leader's entries."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from trizone.replication import transitions
+from trizone.replication.effects import EffectsBuilder
+from trizone.replication.messages import (
+    Append,
+    AppendReply,
+    Entry,
+)
+from trizone.replication.state import State
+
+
+def step_append(state: State, message: Append, now: float, effects: EffectsBuilder) -> None:
+    """Handles an Append. The reply waits for the flush."""
+    if message.epoch < state.epoch:
+        effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, False, 0))
+        return
+    if message.epoch > state.epoch:
+        transitions.raise_epoch(state, message.epoch, now, effects)
+    assert state.leading is None, "two leaders in one epoch"
+    assert state.leader in (0, message.sender), "two leaders in one epoch"
+    if state.leader != message.sender or state.ballot is not None:
+        transitions.become_follower(state, message.sender, now, effects)
+    state.leader_commit = message.commit
+    accepted, match, hint = _accept(state, message, effects)
+    if accepted and message.lowest:
+        # The leader has every entry that is committed here.
+        match = max(match, state.commit)
+    effects.install = state.missing.after(message, accepted)
+    effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, accepted, match, hint))
+
+
+def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[bool, int, int]:
+    """Puts a leader's entries in the log; (accepted, match, hint_epoch) of the answer."""
+    previous = message.previous_position
+    if previous > state.commit and state.log.epoch_at(previous) != message.previous_epoch:
+        if message.lowest and state.log_only:
+            # It needs no state: what it lacks is committed, and in the leader's snapshot.
+            transitions.reset_log(state, previous, message.previous_epoch, message.membership, effects)
+            transitions.commit_to(state, previous)
+            return True, previous, 0
+        match = max(state.commit, state.log.last_not_above(previous - 1, message.previous_epoch))
+        return False, match, state.log.epoch_at(match) or 0
+    for index, entry in enumerate(message.entries):
+        if entry.position > state.commit and state.log.epoch_at(entry.position) != entry.epoch:
+            _replace(state, message.entries[index:], effects)
+            break
+    last = previous + len(message.entries)
+    state.matched = max(state.matched, last)
+    transitions.hear_commit(state, message.commit)
+    state.held = max(state.held, min(message.held, state.commit, state.durable))
+    return True, last, 0
+
+
+def _replace(state: State, entries: Sequence[Entry], effects: EffectsBuilder) -> None:
+    first = entries[0].position
+    if first <= state.log.last_position:
+        assert first > state.commit, "a committed entry would be replaced"
+        state.log.cut(first)
+        state.durable = min(state.durable, first - 1)
+    fell_back = state.history.cut(first)
+    state.log.append(entries)
+    effects.append.extend(entries)
+    if state.history.append(entries) or fell_back:
+        transitions.membership_changed(state, effects)
