@@ -16,11 +16,10 @@ from typing import cast
 import httptools
 
 from trizone.cluster.clock import Clock
-from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import internal
-from trizone.router.content_coding import COMPRESSED_SIZE_MIN, accepted_coding, compress, decompress
 from trizone.router.cross_origin import CrossOrigin
 from trizone.router.gateway import NO_REPLY, HttpRequest, HttpResponse, Respond
+from trizone.router.http_bodies import encode, inflate, refusal, too_large
 from trizone.router.limits import Limits, client_of
 
 _log = logging.getLogger(__name__)
@@ -42,21 +41,6 @@ REQUEST_SECONDS = 30
 """The timeout for receiving a whole request, and for the client to read a response."""
 IDLE_SECONDS = 300
 TICK = 1.0
-
-REASONS = {
-    200: b"OK",
-    400: b"Bad Request",
-    404: b"Not Found",
-    413: b"Request Entity Too Large",
-    500: b"Internal Server Error",
-    503: b"Service Unavailable",
-}
-
-_HEAD = (
-    b"HTTP/1.1 %d %b\r\n%bcontent-type: %b\r\nx-amzn-requestid: %b\r\nx-amz-crc32: %d\r\ncontent-length: %d\r\n%b\r\n"
-)
-_HEAD_WITHOUT_TYPE = _HEAD.replace(b"content-type: %b\r\n", b"%b")
-_NO_REQUEST_ID = "TRIZONE".ljust(52, "A")
 
 Handle = Callable[[HttpRequest, Respond], None]
 
@@ -280,9 +264,9 @@ class HttpConnection(asyncio.Protocol):
         try:
             self._feed(data)
         except httptools.HttpParserError:
-            self._stop_after(_refusal(400, "The request is not HTTP/1.1."))
+            self._stop_after(refusal(400, "The request is not HTTP/1.1."))
         if self._unused > self._server.headers_max:
-            self._stop_after(_refusal(400, "The headers are too long."))
+            self._stop_after(refusal(400, "The headers are too long."))
 
     # --- httptools ---
 
@@ -315,9 +299,9 @@ class HttpConnection(asyncio.Protocol):
         headers_max = self._server.headers_max
         # The received bytes may include a body, so count exactly only if they could exceed the limit.
         if not 0 < self._unused <= headers_max and self._size_of_head() > headers_max:
-            self._stop_after(_refusal(400, "The headers are too long."))
+            self._stop_after(refusal(400, "The headers are too long."))
         elif self._announced() > self._server.body_max:
-            self._stop_after(_too_large())
+            self._stop_after(too_large())
         elif b"expect" in self._headers:
             self._continue()
 
@@ -329,9 +313,9 @@ class HttpConnection(asyncio.Protocol):
         self._body_size += len(body)
         self._server.arriving += len(body)
         if self._body_size > self._server.body_max:
-            self._stop_after(_too_large())
+            self._stop_after(too_large())
         elif self._server.arriving > self._server.bodies_max:
-            self._stop_after(_refusal(503, "Too many large requests arrive at once.", "ServiceUnavailable"))
+            self._stop_after(refusal(503, "Too many large requests arrive at once.", "ServiceUnavailable"))
         else:
             self._body.append(body)
 
@@ -358,7 +342,7 @@ class HttpConnection(asyncio.Protocol):
         self._release_body()
         if self._server.limits.by_rate and not self._server.may_ask(self._client or ""):
             text = "Rate of requests exceeds the allowed throughput."
-            exchange.respond(_refusal(400, text, "ThrottlingException"))
+            exchange.respond(refusal(400, text, "ThrottlingException"))
             return
         sent = body
         coding = self._headers.get(b"content-encoding")
@@ -376,7 +360,7 @@ class HttpConnection(asyncio.Protocol):
         except Exception:  # the parser would report it as a client error
             _log.exception("a request failed")
             if exchange.answer is None:
-                exchange.respond(_refusal(500, internal().message, "InternalServerError"))
+                exchange.respond(refusal(500, internal().message, "InternalServerError"))
             else:
                 self.abort()
 
@@ -391,7 +375,8 @@ class HttpConnection(asyncio.Protocol):
             if transport is None:
                 continue
             last = not exchange.keep_alive or (self._stopping and not pending)
-            head, body = self._encoded(answer, exchange, last)
+            lines = b"connection: close\r\n" if last else b"connection: keep-alive\r\n" if exchange.old else b""
+            head, body = encode(answer, exchange.headers, self._server.preamble, lines + exchange.sharing)
             if len(body) < COPIED_BYTES_MAX:
                 transport.write(head + body)
             else:
@@ -406,27 +391,6 @@ class HttpConnection(asyncio.Protocol):
     def sharing(self) -> bytes:
         """The CORS header lines for the latest request, if its origin is allowed."""
         return self._server.cross_origin.lines(self._headers) if b"origin" in self._headers else b""
-
-    def _encoded(self, answer: HttpResponse, exchange: _Exchange, last: bool) -> tuple[bytes, bytes]:
-        """Head and body as they are sent. As on DynamoDB, the checksum covers the compressed bytes."""
-        lines = b"connection: close\r\n" if last else b"connection: keep-alive\r\n" if exchange.old else b""
-        body = answer.body
-        if len(body) >= COMPRESSED_SIZE_MIN:
-            accepted = exchange.headers.get(b"accept-encoding", b"identity")
-            if accepted != b"identity" and (coding := accepted_coding(accepted)):
-                body = compress(body, coding)
-                lines += b"content-encoding: %b\r\n" % coding
-        head = (_HEAD if answer.content_type else _HEAD_WITHOUT_TYPE) % (
-            answer.status,
-            REASONS.get(answer.status, b"Error"),
-            self._server.preamble,
-            answer.content_type,
-            answer.request_id.encode(),
-            crc32(body),
-            len(body),
-            lines + exchange.sharing,
-        )
-        return head, body
 
     # --- closing and limits ---
 
@@ -532,29 +496,3 @@ class HttpConnection(asyncio.Protocol):
     def _announced(self) -> int:
         length = self._headers.get(b"content-length", b"")
         return int(length) if length.isdigit() else 0
-
-
-# --- bodies ---
-
-
-def inflate(body: bytes, coding: bytes, size_max: int) -> bytes | HttpResponse:
-    """The decompressed body, or the error response if it is invalid or too large.
-
-    DynamoDB accepts gzip and deflate. It returns InternalServerError for invalid data and unknown codings (Alternator's
-    server.cc, whose tests are run against DynamoDB).
-    """
-    inflated = decompress(body, coding, size_max)
-    if inflated is None:
-        return _refusal(500, "The body is not in its content coding.", "InternalServerError")
-    return _too_large() if len(inflated) > size_max else inflated
-
-
-def _too_large() -> HttpResponse:
-    return HttpResponse(413, b"", _NO_REQUEST_ID, content_type=b"")
-
-
-def _refusal(status: int, message: str, type_: str = "SerializationException") -> HttpResponse:
-    """An error response for input that never reached the gateway."""
-    name = "Message" if type_ == "SerializationException" else "message"
-    body = b'{"__type":"com.amazon.coral.service#%b","%b":"%b"}' % (type_.encode(), name.encode(), message.encode())
-    return HttpResponse(status, body, _NO_REQUEST_ID)
