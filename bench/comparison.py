@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable
 
 from bench import requests
-from bench.requests import WORKLOADS, Requests, item_of
+from bench.requests import TOKEN, WORKLOADS, Requests, item_of
 
 COUNTERS = 1_000
 BATCH = 25
@@ -43,7 +43,7 @@ def _transact(made: Requests, dice: random.Random) -> bytes:
         {"Put": {"TableName": made.table, "Item": item_of(number, dice.randbytes)}}
         for number in dice.sample(range(requests.ITEMS), 2)
     ]
-    return made.raw("TransactWriteItems", {"TransactItems": puts})
+    return made.raw("TransactWriteItems", {"ClientRequestToken": TOKEN, "TransactItems": puts})
 
 
 COMPARISON: dict[str, Callable[[Requests, random.Random], bytes]] = {

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import math
 import random
+import shlex
 import signal
 import statistics
 import subprocess
@@ -80,14 +81,14 @@ class Side:
 
 
 @contextmanager
-def _side(source: Path, options: argparse.Namespace) -> Iterator[Side]:
-    with started_cluster([], source) as (endpoint, pids, _):
+def _side(source: Path, arguments: str, options: argparse.Namespace) -> Iterator[Side]:
+    with started_cluster(shlex.split(arguments), source) as (endpoint, pids, _):
         yield Side(endpoint.rstrip("/"), pids, options.workloads, options.connections)
 
 
 def _ratios(old_source: Path, options: argparse.Namespace) -> Iterator[tuple[str, float, float]]:
     for first in range(0, options.pairs, options.restart_after):
-        with _side(old_source, options) as old, _side(ROOT, options) as new:
+        with _side(old_source, options.old, options) as old, _side(ROOT, options.new, options) as new:
             time.sleep(options.rest)
             for name in options.workloads:
                 for side in (old, new):
@@ -114,6 +115,8 @@ def main() -> None:
     parser.add_argument("--connections", type=int, default=64, help="(64)")
     parser.add_argument("--restart-after", type=int, default=5, metavar="PAIRS", help="(5)")
     parser.add_argument("--rest", type=float, default=0.0, help="seconds after loading; writes stay fresh for 60 (0)")
+    for side in ("old", "new"):
+        parser.add_argument(f"--{side}", default="", metavar="FLAGS", help=f"flags of trizone up for the {side} side")
     options = parser.parse_args()
     archive = subprocess.run(["git", "archive", "--end-of-options", options.commit], cwd=ROOT, stdout=subprocess.PIPE)
     if archive.returncode:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import random
+import secrets
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import cycle
@@ -20,6 +21,7 @@ PREPARED = 2_000
 AUTHORIZATION = (
     "AWS4-HMAC-SHA256 Credential=bench/20260101/us-east-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0"
 )
+TOKEN = "<a new token for every request sent>"
 DATE = "20260101T000000Z"
 
 
@@ -32,6 +34,13 @@ def http_request(endpoint: str, operation: str, body: dict[str, Any]) -> bytes:
         f"Content-Length: {len(content)}\r\n\r\n"
     )
     return head.encode() + content
+
+
+def with_new_tokens(requests: Iterator[bytes]) -> Iterator[bytes]:
+    """Replace `TOKEN` in each request. A repeated token would measure a replay, which writes nothing."""
+    placeholder, run = TOKEN.encode(), secrets.token_hex(8).encode()
+    for number, request in enumerate(requests):
+        yield request.replace(placeholder, run + b"%0*d" % (len(placeholder) - len(run), number), 1)
 
 
 def create_table(table: str) -> dict[str, Any]:
@@ -92,7 +101,8 @@ class Requests:
     def workload(self, name: str, make: Callable[[Requests, random.Random], bytes]) -> Iterator[bytes]:
         """The requests of a workload, without end."""
         dice = random.Random(f"{self.seed} {name}")
-        return cycle([make(self, dice) for _ in range(PREPARED)])
+        prepared = [make(self, dice) for _ in range(PREPARED)]
+        return with_new_tokens(cycle(prepared)) if TOKEN.encode() in prepared[0] else cycle(prepared)
 
     def _put(self, dice: random.Random) -> bytes:
         return self._bytes("PutItem", Item=item_of(dice.randrange(ITEMS), dice.randbytes))

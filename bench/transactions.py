@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable
 
 from bench import requests
-from bench.requests import Requests, item_of, key_of
+from bench.requests import TOKEN, Requests, item_of, key_of
 from trizone.dynamo.keys import partition_hash, split_hashes
 
 PARTITIONS = 3
@@ -29,7 +29,7 @@ def _pair(dice: random.Random, *, together: bool) -> tuple[int, int]:
 
 def _write(made: Requests, dice: random.Random, pair: tuple[int, int]) -> bytes:
     puts = [{"Put": {"TableName": made.table, "Item": item_of(number, dice.randbytes)}} for number in pair]
-    return made.raw("TransactWriteItems", {"TransactItems": puts})
+    return made.raw("TransactWriteItems", {"ClientRequestToken": TOKEN, "TransactItems": puts})
 
 
 def _read(made: Requests, pair: tuple[int, int]) -> bytes:
