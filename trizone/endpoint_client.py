@@ -57,13 +57,10 @@ def send(endpoint: Endpoint, request: AdminRequest, environment: Mapping[str, st
 
 def _send(endpoint: Endpoint, request: AdminRequest, environment: Mapping[str, str]) -> bytes:
     method, path, sent, timeout_s = request
-    if endpoint.scheme == "http":
-        connection = http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
-    else:
-        connection = http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=_trusted())
+    connection = connection_to(endpoint, timeout_s)
     try:
         connection.request(
-            method, path, sent or None, _signed_headers(endpoint.address, path, environment, method, sent)
+            method, path, sent or None, signed_headers(endpoint.address, path, environment, method, sent)
         )
         answer = connection.getresponse()
         body = answer.read()
@@ -76,6 +73,13 @@ def _send(endpoint: Endpoint, request: AdminRequest, environment: Mapping[str, s
             raise CommandError(message if message.endswith("?") else f"{message}.", code=1)
         raise CommandError(f"{endpoint} refused the request: {message}. {ADVICE}", code=1)
     raise CommandError(f"{endpoint} answers {path} with HTTP status {answer.status}; try --config or --data.", code=1)
+
+
+def connection_to(endpoint: Endpoint, timeout_s: float) -> http.client.HTTPConnection:
+    """A connection that opens when it is first used. Raises CommandError."""
+    if endpoint.scheme == "http":
+        return http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
+    return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=_trusted())
 
 
 def _trusted() -> ssl.SSLContext:
@@ -103,8 +107,8 @@ def _variable(environment: Mapping[str, str], name: str) -> str:
     return value
 
 
-def _signed_headers(
-    host: str, path: str, environment: Mapping[str, str], method: str = "GET", body: bytes = b""
+def signed_headers(
+    host: str, path: str, environment: Mapping[str, str], method: str = "GET", body: bytes = b"", target: str = ""
 ) -> dict[str, str]:
     """The headers of a request with Signature Version 4."""
     key, secret = (
@@ -117,6 +121,8 @@ def _signed_headers(
     headers = {"host": host, "x-amz-date": date}
     if token := _variable(environment, "AWS_SESSION_TOKEN"):
         headers["x-amz-security-token"] = token
+    if target:
+        headers["x-amz-target"] = target
     region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
     scope, names = f"{date[:8]}/{region}/dynamodb/aws4_request", ";".join(headers)
     lines = "".join(f"{name}:{value}\n" for name, value in headers.items())

@@ -7,10 +7,11 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 from trizone.arguments import Parser
+from trizone.table_files.commands import add_file_commands
 
 AddCommand: TypeAlias = "Callable[[argparse._SubParsersAction[Parser]], None]"
 
-SUBCOMMANDS: tuple[AddCommand, ...] = ()
+SUBCOMMANDS: tuple[AddCommand, ...] = (add_file_commands,)
 
 
 def add_table_commands(commands: argparse._SubParsersAction[Parser]) -> None:

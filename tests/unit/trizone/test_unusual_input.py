@@ -12,7 +12,7 @@ from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.composition import overridden
 from trizone.data_directory import DataDirectory
-from trizone.endpoint_client import _signed_headers
+from trizone.endpoint_client import signed_headers
 from trizone.errors import CommandError
 from trizone.logs import show_logs
 from trizone.regions import region_ports
@@ -24,12 +24,12 @@ KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESS
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
     monkeypatch.setattr("trizone.endpoint_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
-    assert _signed_headers("h", "/", from_windows) == _signed_headers("h", "/", KEYS)
+    assert signed_headers("h", "/", from_windows) == signed_headers("h", "/", KEYS)
 
 
 def test_typographic_quotes_around_a_key_are_named():
     with pytest.raises(CommandError, match="AWS_ACCESS_KEY_ID cannot contain '“'"):
-        _signed_headers("h", "/", KEYS | {"AWS_ACCESS_KEY_ID": "“key”"})
+        signed_headers("h", "/", KEYS | {"AWS_ACCESS_KEY_ID": "“key”"})
 
 
 @pytest.mark.parametrize(
