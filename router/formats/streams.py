@@ -34,7 +34,7 @@ class _Decompressor(io.RawIOBase):
         self._read = file.read
         if compression == "GZIP":
             self._read = igzip.GzipFile(fileobj=file, mode="rb").read1  # type: ignore[no-untyped-call]
-            self._errors = (EOFError, igzip.BadGzipFile, isal_zlib.error)
+            self._errors = (EOFError, igzip.BadGzipFile, isal_zlib.error)  # type: ignore[assignment]
         elif compression == "ZSTD":
             if sys.version_info >= (3, 14):
                 from compression import zstd

@@ -19,7 +19,7 @@ from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStoreError, StoreUnavailableError
 from trizone.dynamo.errors import ApiError
 from trizone.router.jobs.run import SAVE_TIMEOUT_S, ClaimLostError, JobContext, JobFailedError, JobRun, Worker
-from trizone.router.jobs.tasks import stop
+from trizone.router.jobs.tasks import start, stop, unwrap
 
 HEARTBEAT_S: Final = 1.0
 TAKEOVER_S: Final = HEARTBEAT_S + SAVE_TIMEOUT_S + 3.0
@@ -124,12 +124,12 @@ async def _run_to_end(run: JobRun, worker: Worker) -> None:
 
 
 async def _with_heartbeats(run: JobRun, work: Callable[[JobRun], Awaitable[None]], *, cancellable: bool) -> None:
-    task = asyncio.create_task(_with_retries(run, work))
+    task = start(lambda: _with_retries(run, work))
     try:
         while not (cancellable and run.job.cancelling):
             await asyncio.wait([task], timeout=HEARTBEAT_S)
             if task.done():
-                return task.result()
+                return unwrap(task.result())
             await run.save()
         raise JobFailedError("Cancelled", "The operation was cancelled by a request", cancelled=True)
     finally:

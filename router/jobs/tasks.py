@@ -4,10 +4,29 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
+
+
+def start(work: Callable[[], Awaitable[T]]) -> asyncio.Task[T | Exception]:
+    """A task whose error is its result, for `unwrap`. The simulation counts a task that raises as a bug."""
+
+    async def run() -> T | Exception:
+        try:
+            return await work()
+        except Exception as error:
+            return error
+
+    return asyncio.create_task(run())
+
+
+def unwrap(result: T | Exception) -> T:
+    """Return the value of a task from `start`, or raise its error."""
+    if isinstance(result, Exception):
+        raise result
+    return result
 
 
 async def stop(*tasks: asyncio.Future[Any]) -> None:
@@ -30,15 +49,12 @@ async def read_ahead(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]
 class _ReadAhead(Generic[T]):
     def __init__(self, source: AsyncIterator[T]) -> None:
         self._source = source
-        self.pending = asyncio.create_task(self._next())
+        self.pending = start(self._source.__anext__)
 
     def __aiter__(self) -> _ReadAhead[T]:
         return self
 
     async def __anext__(self) -> T:
-        value = await self.pending
-        self.pending = asyncio.create_task(self._next())
+        value = unwrap(await self.pending)
+        self.pending = start(self._source.__anext__)
         return value
-
-    async def _next(self) -> T:
-        return await anext(self._source)
