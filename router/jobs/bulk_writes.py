@@ -124,9 +124,7 @@ def _unwritten(
         raise failure(reply)
     again = []
     for write, result in zip(group, reply.transact.results, strict=False):  # no results: all succeeded
-        if result.HasField("refusal"):
-            again.append(write)
-        elif result.failure.type == "TransactionConflictException":
+        if result.failure.type == "TransactionConflictException":
             write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
             again.append(write)
         elif result.HasField("failure"):

@@ -205,6 +205,22 @@ def test_csv_obeys_the_delimiter_and_the_last_row_of_a_key_wins(client, bucket):
         start_import(client, bucket.name, name=done["TableCreationParameters"]["TableName"])
 
 
+def test_an_import_fills_global_indexes_and_checks_their_keys(client, bucket):
+    (bucket / "data.csv").write_text("1,5\n2,\n3,five\n")
+    keys = [{"AttributeName": "n", "KeyType": "HASH"}]
+    table = KEYS | {
+        "TableName": "indexed",
+        "AttributeDefinitions": [{"AttributeName": name, "AttributeType": "N"} for name in ("pk", "n")],
+        "GlobalSecondaryIndexes": [{"IndexName": "by-n", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}}],
+    }
+    csv = {"InputFormat": "CSV", "InputFormatOptions": {"Csv": {"HeaderList": ["pk", "n"]}}}
+    started = client.import_table(S3BucketSource={"S3Bucket": bucket.name}, TableCreationParameters=table, **csv)
+    assert ended(client, started)["ImportedItemCount"] == 2
+    while not (found := client.scan(TableName="indexed", IndexName="by-n")["Items"]):
+        time.sleep(0.01)
+    assert found == [{"pk": {"N": "1"}, "n": {"N": "5"}}]
+
+
 def test_an_import_without_access_creates_no_table(client, bucket):
     assert ended(client, start_import(client, "missing", name="never"))["FailureCode"] == "S3NoSuchBucket"
     assert ended(client, start_import(client, bucket.name, "../", name="never"))["FailureCode"] == "S3AccessDenied"
