@@ -304,6 +304,11 @@ def _on_new_table(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
         yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), exists=False)
 
 
+def _on_insights(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    name = body["TableName"]
+    yield AccessRequest(f"dynamodb:{operation}", arns.index(name, body.get("IndexName")), table_name(name))
+
+
 def _on_all_tables(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:  # noqa: ARG001
     yield AccessRequest("dynamodb:ListTables", arns.table("*"))
 
@@ -357,6 +362,7 @@ _NAMERS: dict[str, _Namer] = {
     **{each: partial(_on_rows, each) for each in ("Query", "Scan")},
     **{each: partial(_on_transaction, each) for each in ("TransactGetItems", "TransactWriteItems")},
     **{each: partial(_on_stream, each) for each in ("DescribeStream", "GetShardIterator", "GetRecords")},
+    **{each: partial(_on_insights, each) for each in ("DescribeContributorInsights", "UpdateContributorInsights")},
     "BatchGetItem": _on_batch_get,
     "BatchWriteItem": _on_batch_write,
     "ExecuteStatement": _on_statement,

@@ -19,6 +19,7 @@ import orjson
 from trizone.cluster import request_feed
 from trizone.cluster.clock import Clock
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import PartitionSplitError
@@ -139,6 +140,7 @@ class Gateway:
         guard: Guard | None = None,
         observer: Observer | None = None,
         slow_seconds: float = 1.0,
+        hot_keys: Callable[[str], Awaitable[bytes]] | None = None,
         admin_pages: Mapping[bytes, Callable[[], Awaitable[bytes]]] | None = None,
         faults: FaultInjector | None = None,
     ) -> None:
@@ -154,6 +156,7 @@ class Gateway:
         self._settings = settings
         self._storage = storage
         self._guard = guard
+        self._hot_keys = hot_keys
         self._admin_pages = admin_pages or {}
         self._observer = observer or Unobserved()
         self._slow_seconds = slow_seconds
@@ -207,6 +210,8 @@ class Gateway:
         async def requests() -> bytes:
             return msgspec.json.encode(self._feed.poll(target))
 
+        if self._hot_keys is not None and target.startswith(HOT_KEYS_PATH.encode()):
+            return partial(self._hot_keys, target[len(HOT_KEYS_PATH) :].decode("latin-1"))
         return requests if target.startswith(request_feed.PATH.encode()) else self._admin_pages.get(target)
 
     async def _serve_admin_page(

@@ -8,6 +8,7 @@ import ipaddress
 import os
 from collections.abc import Iterable
 
+from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.clock import Clock
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.https import HttpsContext
@@ -22,9 +23,11 @@ from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.access.policy_watch import watch_policies
 from trizone.router.catalog import RouterCatalog
+from trizone.router.control_plane import ControlPlaneLimit
 from trizone.router.cross_origin import ANY, CrossOrigin
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
+from trizone.router.hot_keys import HotKeyReader
 from trizone.router.http import HttpServer
 from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
@@ -78,9 +81,11 @@ class Router:
         storage = storage or ConfiguredStorage(settings)
         job_context = JobContext(self.catalog, self.executor, storage, clock, random)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
+        self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
         self._gateway = Gateway(
             targets=targets(),
-            registry=REGISTRY,
+            registry=ControlPlaneLimit().wrap(REGISTRY),
+            hot_keys=self.hot_keys.page,
             catalog=self.catalog,
             executor=self.executor,
             clock=clock,

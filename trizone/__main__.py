@@ -20,6 +20,7 @@ from trizone.region_commands import add_region_commands
 from trizone.request_commands import add_request_commands
 from trizone.status_commands import add_status_commands
 from trizone.table_commands import add_table_commands
+from trizone.throttle_commands import add_throttling_command
 from trizone.up_commands import add_up_commands
 from trizone.user_commands import add_user_commands
 
@@ -35,6 +36,7 @@ def parser() -> argparse.ArgumentParser:
     add_up_commands(commands)
     add_status_commands(commands)
     add_table_commands(commands)
+    add_throttling_command(commands)
     add_request_commands(commands)
     add_fault_commands(commands)
     add_commands(commands)

@@ -19,8 +19,9 @@ import msgspec
 import uvloop
 
 from trizone.cluster.memory_transport import MemoryNetwork
-from trizone.cluster.settings import RouterSettings, StorageNodeSettings
+from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.composition import zones_of
+from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.faults import Faults
 from trizone.services import Services
 from trizone.temporary import temporary_folder
@@ -41,6 +42,7 @@ ROUTER_SETTINGS = (
     "s3_secret_access_key",
 )
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
+ADMIN_SETTINGS = tuple(name for name in ThrottlingPolicy.__struct_fields__ if name != "mode")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
 
 
@@ -52,8 +54,8 @@ class Cluster:
 
     Also an asynchronous context manager. Start one per test run rather than one per test, and give tables random names.
     With `credentials`, an access key and its secret, requests must be signed with them; otherwise signatures are not
-    checked. `settings` accepts those of docs/configuration.md that a client can observe: `ROUTER_SETTINGS` and
-    `NODE_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
+    checked. `settings` accepts those of docs/configuration.md that a client can observe: `ROUTER_SETTINGS`,
+    `NODE_SETTINGS` and `ADMIN_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
     """
 
     def __init__(
@@ -70,10 +72,11 @@ class Cluster:
             raise ValueError(f"other_regions is a list of different regions, without {region}")
         if auto_admins not in (1, 3):
             raise ValueError("auto-admin has one member or three")
-        settings, known = settings or {}, ROUTER_SETTINGS + NODE_SETTINGS
+        settings, known = settings or {}, ROUTER_SETTINGS + NODE_SETTINGS + ADMIN_SETTINGS
         if unknown := settings.keys() - known:
             raise ValueError(f"{min(unknown)!r} cannot be set; the settings are {', '.join(known)}")
         self._router_settings = _checked(settings, ROUTER_SETTINGS, RouterSettings)
+        self._admin_settings = _checked(settings, ADMIN_SETTINGS, AutoAdminSettings)
         self._node_settings = _checked(settings, NODE_SETTINGS, StorageNodeSettings)
         self.region = region
         self._auto_admins = auto_admins
@@ -247,6 +250,7 @@ class Cluster:
             auto_admins=self._auto_admins,
             credentials=self._credentials,
             router_settings={**self._router_settings, "own_listen": self._addresses[region]},
+            admin_settings=self._admin_settings,
             **self._node_settings,
         )
         return await self._stack.enter_async_context(services)

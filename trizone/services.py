@@ -48,6 +48,7 @@ class Services:
         auto_admins: int = 1,
         credentials: tuple[str, str] | None = None,
         router_settings: Mapping[str, Any] | None = None,
+        admin_settings: Mapping[str, Any] | None = None,
         **node_settings: Any,
     ) -> None:
         """`node_settings` and `router_settings` override defaults. `auto_admins` is 1 or 3.
@@ -58,6 +59,7 @@ class Services:
         self._region = region
         self._folder = folder
         self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **node_settings}
+        self._admin_settings = admin_settings or {}
         self._router_settings = router_settings or {}
         self._running: dict[str, AsyncExitStack] = {}  # by node name; closing a stack kills its node
         self._replicator_settings = replicator
@@ -149,6 +151,7 @@ class Services:
             data=str(self._folder),
             listen=address,
             peers=tuple(other for other in self._admin_addresses if other != address),
+            **self._admin_settings,
         )
         transport, executor = self._transport(stack), self._executor(stack, "auto-admin")
         auto_admin = AutoAdmin(settings, MemoryState(), transport, executor, self._clock, self._random)

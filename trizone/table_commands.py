@@ -8,10 +8,14 @@ from typing import TypeAlias
 
 from trizone.arguments import Parser
 from trizone.table_files.commands import add_file_commands
+from trizone.throttle_commands import add_throttle_actions
 
 AddCommand: TypeAlias = "Callable[[argparse._SubParsersAction[Parser]], None]"
 
-SUBCOMMANDS: tuple[AddCommand, ...] = (add_file_commands,)
+SUBCOMMANDS: tuple[AddCommand, ...] = (
+    add_throttle_actions,
+    add_file_commands,
+)
 
 
 def add_table_commands(commands: argparse._SubParsersAction[Parser]) -> None:

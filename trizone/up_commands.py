@@ -16,6 +16,7 @@ from trizone.cluster.image import is_image
 from trizone.errors import CommandError
 from trizone.ports import ALL_ADDRESSES, HOST
 from trizone.target import DATA_DEFAULT, add_target, local_directory
+from trizone.throttle_commands import MODES
 
 NODES_PER_ZONE_MAX = 20
 ROUTERS_MAX = 64
@@ -80,6 +81,7 @@ def _add_options(up: Parser) -> None:
         metavar="SECONDS",
         help="a silent node is given up (300)",
     )
+    up.add_argument("--throttling", choices=MODES, help="whether DynamoDB's throughput limits apply (off)")
     up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
     up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
     up.add_argument("--key-file", type=Path, metavar="FILE", help="the key that seals secrets (in ~/.config/trizone)")
@@ -151,6 +153,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
+    if arguments.throttling:
+        arguments.set = [*arguments.set, ("throttling", arguments.throttling)]
     options = UpOptions(
         data=arguments.data or DATA_DEFAULT,
         port=arguments.port,

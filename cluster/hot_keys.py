@@ -1,0 +1,33 @@
+"""The hot keys of a table, as a router's admin route returns them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+PATH = "/trizone/hot/"
+"""The table's name follows."""
+
+
+class HotKey(msgspec.Struct, frozen=True):
+    """`key` has the key attributes in DynamoDB's JSON. It is None if no item has the key: nodes see only its hash."""
+
+    key: dict[str, Any] | None
+    hash: str
+    partition: int
+    per_second: float
+
+
+class HotKeys(msgspec.Struct, frozen=True):
+    """The keys of the table (`index` is empty) or of one global index, hottest first.
+
+    Traffic is read units plus three times the write units. Throttled keys count throttle events.
+    """
+
+    index: str
+    traffic_per_second: float
+    partition_keys: list[HotKey]
+    items: list[HotKey]
+    throttled_partition_keys: list[HotKey]
+    throttled_items: list[HotKey]

@@ -1,0 +1,100 @@
+"""The commands that switch throttling and show hot keys, and the metrics of both."""
+
+import json
+
+import pytest
+from botocore.config import Config
+
+from examples import hot_partition
+from tests.conformance.support import Http, connect
+from tests.conformance.test_throttling import create, error_of, item, units
+from tests.integration.launching import eventually, running
+from trizone import Cluster
+from trizone.__main__ import main
+from trizone.autoadmin.metrics import AutoAdminMetrics
+from trizone.storagenode.replica_metrics import table_metrics
+
+
+@pytest.fixture
+def trizone(capsys):
+    def run(*arguments, code=0):
+        capsys.readouterr()
+        assert main(list(arguments)) == code
+        return capsys.readouterr()[bool(code)]
+
+    return run
+
+
+def test_throttling_is_switched_while_the_cluster_runs_and_stays_so_after_a_restart(trizone, tmp_path):
+    data = ("--data", str(tmp_path))
+    options = (*data, "--port", "0", "--throttling", "dynamodb", "--set", "log_segment_bytes=1048576")
+    with running(*options) as up:
+        url = up.endpoint()
+        table = create(connect(url), units(1, 1))
+
+        def becomes(status):
+            request = {"TableName": table, "Item": item(kilobytes=50)}
+            eventually(lambda: all(Http(url).send("PutItem", request).status == status for _ in range(2)))
+
+        becomes(400)
+        for command, status in (
+            (("table", "throttle", table, "off"), 200),
+            (("table", "throttle", table, "default"), 400),
+            (("throttling", "off"), 200),
+            (("table", "throttle", table, "on"), 400),
+        ):
+            trizone(*command, *data)
+            becomes(status)
+        assert "There is no table 'missing'." in trizone("table", "throttle", "missing", "on", *data, code=1)
+        eventually(lambda: "p=hot" in trizone("table", "hot", table, *data))
+    with running(*options) as up:
+        url = up.endpoint()
+        assert trizone("throttling", *data) == f"Throttling: off\nTable {table}: on\n"
+        becomes(400)
+
+
+def samples(families, name):
+    return [sample for family in families for sample in family.samples if sample.name.endswith(name) and sample.value]
+
+
+def test_hot_keys_are_named_to_admins_and_are_no_labels(trizone, monkeypatch):
+    monkeypatch.setenv("AWS_REGION", "us-east-1")
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ADMIN")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "right")
+    monkeypatch.delenv("AWS_SESSION_TOKEN", raising=False)
+    with Cluster(credentials=("ADMIN", "right"), settings={"throttling": "dynamodb"}) as cluster:
+        client, hot = cluster.client(config=Config(retries={"total_max_attempts": 1})), "a\x1b[2J"
+        table = create(client, units(1, 999), units(1, 1))
+        client.put_item(TableName=table, Item=item(hot))
+        for key in (hot, hot, "never stored"):
+            assert error_of(client.put_item, TableName=table, Item=item(key, 1))
+        command = ("table", "hot", table, cluster.endpoint)
+
+        def complete_report():
+            own, index = json.loads(trizone(*command, "--json"))
+            return len(own["throttled_partition_keys"]) == 2 and index["items"] and (own, index)
+
+        own, index = eventually(complete_report)
+        assert [each["key"] for each in own["throttled_partition_keys"]] == [{"p": {"S": hot}}, None]
+        assert index["items"][0]["key"] == {"g": {"S": "open"}, "p": {"S": hot}}
+        assert r"p=a\x1b[2J" in trizone(*command)
+        assert "There is no table" in trizone("table", "hot", "a b\r\n", cluster.endpoint, code=1)
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
+        assert "refused the request" in trizone(*command, code=1)
+
+        services = cluster._services
+        of_nodes = [family for node in services.nodes for family in table_metrics(node)]
+        events = {(*each.labels.values(), each.value) for each in samples(of_nodes, "throttle_events_total")}
+        assert events == {(table, name, "Write", "ProvisionedThroughput", 3) for name in ("", "by-g")}
+        assert [each.value for each in samples(of_nodes, "write_capacity_units_total")] == [196, 196]
+        assert samples(of_nodes, "read_capacity_units_total") == []
+        assert [each.value for each in samples(services.router.requests.collect(), "throttled_requests_total")] == [3]
+        shares = samples(AutoAdminMetrics(services.auto_admin).collect(), "hottest_key_ratio")
+        assert [(*each.labels, round(each.value, 1)) for each in shares] == [("table", "index", "partition", 1)] * 2
+
+
+@pytest.mark.slow
+def test_the_example_throttles_only_the_table_keyed_by_date(capsys):
+    hot_partition.main()
+    by_date, by_order = (int(line.split()[1]) for line in capsys.readouterr().out.splitlines())
+    assert by_date > by_order == 0
