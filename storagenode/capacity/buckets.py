@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
 from trizone.cluster.wire import admission_pb2
@@ -9,6 +10,8 @@ from trizone.dynamo.throughput_limits import Limit
 
 PROMISED_DEBT_SECONDS = 1.0
 """The most debt that unrefusable writes leave, so that clients are served again soon after a backlog is cleared."""
+URGENT_PART = 0.1
+"""A node reports early once it has spent this part of its burst, before other nodes spend the same units."""
 
 
 class Bucket:
@@ -17,12 +20,12 @@ class Bucket:
     It stores only the time at which its balance is zero, so `now > bucket.empty_at` is the whole admission check.
 
     A shared bucket estimates the balance of the whole cluster: with a share of a third, each unit spent here counts
-    three times. It has a `name`, and calls `on_use` at its first use after each report.
+    three times. It has a `name`, and calls `on_use` at its first use after each report and when it `is_urgent`.
     """
 
     __slots__ = (
-        "_burst_seconds", "_consumed", "_on_use", "_refused", "_seconds_per_unit", "_share",
-        "empty_at", "has_budget", "limit", "name",
+        "_burst_seconds", "_consumed", "_notify_at", "_on_use", "_refused", "_seconds_per_unit", "_share",
+        "empty_at", "has_budget", "is_urgent", "limit", "name",
     )  # fmt: skip
 
     def __init__(
@@ -32,7 +35,8 @@ class Bucket:
         self.name = name
         self.limit = limit
         self.empty_at = now - seconds
-        self.has_budget = False
+        self.has_budget = self.is_urgent = False
+        self._notify_at = 0.0 if on_use else math.inf
         self._burst_seconds = limit.burst_seconds
         self._on_use = on_use
         self._consumed = self._refused = 0.0
@@ -52,9 +56,16 @@ class Bucket:
         if now - self.empty_at > self._burst_seconds:
             self.empty_at = now - self._burst_seconds
         self.empty_at += units * self._seconds_per_unit
-        if not self._consumed and self._on_use:
-            self._on_use(self)
         self._consumed += units
+        if self._consumed > self._notify_at:
+            self._notify(now)
+
+    def _notify(self, now: float) -> None:
+        assert self._on_use is not None
+        urgent_at = max(URGENT_PART * self.balance(now), self.limit.rate) * self._share
+        self.is_urgent = self._consumed > urgent_at
+        self._notify_at = math.inf if self.is_urgent else urgent_at
+        self._on_use(self)
 
     def spend_promised(self, units: float, now: float) -> None:
         """Take the units of a write that cannot be refused."""
@@ -81,6 +92,7 @@ class Bucket:
     def report(self, now: float) -> admission_pb2.BucketUsage:
         """The usage since the last report."""
         consumed, refused, self._consumed, self._refused = self._consumed, self._refused, 0.0, 0.0
+        self._notify_at, self.is_urgent = 0.0, False
         assumed_elsewhere = consumed / self._share - consumed  # the other nodes report what they really spent
         return admission_pb2.BucketUsage(
             name=self.name,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import islice
 from typing import Final, Generic, TypeVar
 
@@ -18,6 +19,8 @@ from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.capacity.sampling import SAMPLES
 
 BUDGET_SECONDS: Final = 0.5
+URGENT_SECONDS: Final = 0.02
+"""The shortest pause between two requests for budgets."""
 LOAD_SECONDS: Final = 2.0
 CALL_SECONDS: Final = 1.0
 REPORT_SAMPLES: Final = 256
@@ -58,17 +61,27 @@ class UsageReporter:
         self._clock = clock
         self._topology = topology
         self._buckets, self._partitions = _Unreported[Bucket](), _Unreported[PartitionMeter]()
-        self.meters = Meters(node, clock.boottime, self._partitions.add, self._buckets.add)
+        self.meters = Meters(node, clock.boottime, self._partitions.add, self._bucket_used)
+        self._urgent = asyncio.Event()
+
+    def _bucket_used(self, bucket: Bucket) -> None:
+        self._buckets.add(bucket)
+        if bucket.is_urgent:
+            self._urgent.set()
 
     async def renew_budgets(self) -> None:
         """Exchange the usage of shared buckets for budgets, until cancelled."""
         while True:
             buckets = await self._buckets.take()
+            self._urgent.clear()
             now = self._clock.boottime()
             reply = await self._send(admission_pb2.UsageReport(buckets=[bucket.report(now) for bucket in buckets]))
             for bucket, budget in zip(buckets, reply.budgets, strict=False):
                 bucket.follow(budget, now)
-            await asyncio.sleep(BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS)
+            await asyncio.sleep(URGENT_SECONDS if reply.budgets else BUDGET_SECONDS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(BUDGET_SECONDS / 5 if len(buckets) == REPORT_ENTRIES else BUDGET_SECONDS):
+                    await self._urgent.wait()
 
     async def report_load(self) -> None:
         """Report the load of partitions, until cancelled."""

@@ -66,11 +66,19 @@ def run(story, write_units, partitions=1, routers=1, auto_admins=1):
 
 def test_a_table_starts_with_one_second_and_saves_at_most_300_which_one_partition_may_use():
     async def story(orders):
-        assert await orders.load(1, 40, 1) == pytest.approx(10, abs=4)
+        assert 10 <= await orders.load(1, 40, 1) < 20, "three nodes may overspend until all have reported"
         await asyncio.sleep(350)
         assert await orders.load(10, 20, 10, lambda _: "one") == pytest.approx(310 * 5, rel=0.02)
         await asyncio.sleep(20)
         assert await orders.load(5, 20, 2, lambda _: "one") == pytest.approx(25 * 5, abs=12)
+
+    run(story, 5, partitions=3)
+
+
+def test_nodes_that_all_start_at_once_do_not_spend_the_same_burst_twice():
+    async def story(orders):
+        await asyncio.sleep(100)
+        assert await orders.load(1, 500, 5) == pytest.approx(102 * 5, rel=0.1)
 
     run(story, 5, partitions=3)
 
@@ -89,7 +97,7 @@ def test_a_large_item_leaves_a_debt_that_outlasts_auto_admin_and_spares_its_own_
     run(story, 10)
 
 
-@pytest.mark.parametrize("hot_tenths", [0, 7])
+@pytest.mark.parametrize("hot_tenths", [pytest.param(0, marks=pytest.mark.slow), 7])
 def test_ten_routers_stay_within_the_budget_with_and_without_auto_admin(hot_tenths):
     def key(number):
         return "hot" if number % 10 < hot_tenths else None
