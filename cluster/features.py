@@ -48,6 +48,9 @@ class Feature(IntEnum):
     TRANSFERS = 8
     """Routers run exports and imports. A table's record says whether a job is loading it."""
 
+    AUTO_SCALING = 9
+    """A table's record holds scalable targets, and the read units of single regions."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

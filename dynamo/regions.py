@@ -179,6 +179,7 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         insights={},
         deletion_protection=False,
         on_demand_switches=(),
+        throughput=msgspec.structs.replace(told.throughput, read=told.read_overrides.get(region, told.throughput.read)),
         global_indexes=tuple(
             msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False)
             for index in told.global_indexes

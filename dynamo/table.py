@@ -108,6 +108,41 @@ class RegionReplica(Base, frozen=True):
     by: str = ""
 
 
+class ScalingDimension(Base, frozen=True):
+    """The read or write units of a table, or of its global `index`."""
+
+    direction: Literal["Read", "Write"]
+    index: str = ""
+    region: str = ""
+    """Set for reads only: all regions of a global table share the settings for writes."""
+
+
+class ScalingPolicy(Base, frozen=True):
+    """A target tracking policy. `utilization` is in percent and cooldowns are in seconds. None: not given."""
+
+    name: str
+    utilization: float
+    created: float
+    scale_out_cooldown: int | None = None
+    scale_in_cooldown: int | None = None
+    disable_scale_in: bool | None = None
+
+
+class ScalableTarget(Base, frozen=True):
+    """The bounds within which auto scaling keeps one dimension. Times are seconds since the epoch."""
+
+    dimension: ScalingDimension
+    minimum: int
+    maximum: int
+    created: float
+    bounds_changed: float
+    policy: ScalingPolicy | None = None
+    scale_in_suspended: bool = False
+    scale_out_suspended: bool = False
+    schedule_suspended: bool = False
+    tags: dict[str, str] = {}
+
+
 class Table(Base, frozen=True):
     """A table as the catalog keeps it.
 
@@ -170,6 +205,9 @@ class Table(Base, frozen=True):
     settings_changed: int = 0
     """When the settings shared by all regions last changed, in milliseconds since the epoch."""
     global_version: Literal["", "2017.11.29", "2019.11.21"] = ""
+    scaling: tuple[ScalableTarget, ...] = ()
+    read_overrides: dict[str, int] = {}
+    """The ProvisionedThroughputOverride of each region that has one."""
 
     @property
     def stream(self) -> TableStream | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from trizone.dynamo.table import Index, Table
+from trizone.dynamo.table import Index, Table, Throughput
 
 
 def with_newer_settings(here: Table, told: Table) -> Table:
@@ -19,15 +19,38 @@ def with_newer_settings(here: Table, told: Table) -> Table:
         ttl_changed=told.ttl_changed,
         billing=told.billing,
         on_demand_since=told.on_demand_since,
-        throughput=told.throughput,
+        throughput=_table_units(here, told),
+        scaling=told.scaling,
+        read_overrides=told.read_overrides,
         on_demand_read=told.on_demand_read,
         on_demand_write=told.on_demand_write,
-        warm_read=told.warm_read,
-        warm_write=told.warm_write,
+        warm_read=max(here.warm_read, told.warm_read),
+        warm_write=max(here.warm_write, told.warm_write),
         sse_key=told.sse_key,
         global_version=told.global_version,
         global_indexes=_indexes(here, told),
     )
+
+
+def _table_units(here: Table, told: Table) -> Throughput:
+    """A region with an override neither takes the read units of another nor passes its own on."""
+    units = _units(here, told, "", here.throughput, told.throughput)
+    override = told.read_overrides.get(here.region)
+    if override and override != here.read_overrides.get(here.region):
+        return msgspec.structs.replace(units, read=override)
+    if (override or told.region in told.read_overrides) and here.billing == told.billing:
+        return msgspec.structs.replace(units, read=here.throughput.read)
+    return units
+
+
+def _units(here: Table, told: Table, index: str, own: Throughput, other: Throughput) -> Throughput:
+    """Units that auto scaling manages in either region stay local."""
+    dimensions = [target.dimension for target in told.scaling if target.dimension.index == index]
+    scaled = {each.direction for each in dimensions if each.region in ("", here.region, told.region)}
+    if not scaled or here.billing != told.billing:
+        return other
+    read, write = own.read if "Read" in scaled else other.read, own.write if "Write" in scaled else other.write
+    return msgspec.structs.replace(own, read=read, write=write)
 
 
 def _indexes(here: Table, told: Table) -> tuple[Index, ...]:
@@ -42,6 +65,14 @@ def _indexes(here: Table, told: Table) -> tuple[Index, ...]:
             found.append(msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False))
         else:
             found.append(
-                msgspec.structs.replace(index, table=old.table, status=old.status, backfilling=old.backfilling)
+                msgspec.structs.replace(
+                    index,
+                    table=old.table,
+                    status=old.status,
+                    backfilling=old.backfilling,
+                    throughput=_units(here, told, index.name, old.throughput, index.throughput),
+                    warm_read=max(old.warm_read, index.warm_read),
+                    warm_write=max(old.warm_write, index.warm_write),
+                )
             )
     return tuple(found)

@@ -21,6 +21,7 @@ from trizone.router.formats.manifests import under
 from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.planning import item_key, plan_select
 from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
+from trizone.router.scaling import names as scaling
 from trizone.router.streams import decode_iterator
 from trizone.router.tables.attachments import stream_label
 
@@ -71,6 +72,9 @@ def asks_of(
     if namer is not None:
         yield from namer(body, _Arns(region, account_id))
         return
+    if operation.startswith(scaling.PREFIX):
+        yield from _on_scalable_target(operation, body, region, account_id)
+        return
     action = f"dynamodb:{operation}"
     arns = _Arns(region, account_id)
     name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("SourceTableName")
@@ -81,6 +85,22 @@ def asks_of(
         yield AccessRequest(action, arns.stream(name) if on_stream else arns.table(name), table_name(name))
     else:
         yield AccessRequest(action, "*")
+
+
+def _on_scalable_target(action: str, body: dict[str, Any], region: str, account_id: str) -> Iterator[AccessRequest]:
+    """A target changes its table's capacity, so registering one also needs the permission to do that."""
+    if action.startswith(f"{scaling.PREFIX}Describe"):
+        yield AccessRequest(action, "*")
+    elif "ResourceARN" in body:
+        yield AccessRequest(action, body["ResourceARN"])
+    else:
+        arn = scaling.target_arn(region, account_id, body["ResourceId"], body["ScalableDimension"])
+        yield AccessRequest(action, arn)
+        if body.get("Tags"):
+            yield AccessRequest(f"{scaling.PREFIX}TagResource", arn)
+        resource = scaling.RESOURCE_ID.fullmatch(body["ResourceId"])
+        if resource is not None and action == f"{scaling.PREFIX}RegisterScalableTarget":
+            yield AccessRequest("dynamodb:UpdateTable", _Arns(region, account_id).table(resource[1]), resource[1])
 
 
 class _Arns:

@@ -35,7 +35,8 @@ from trizone.router.limits import Limits
 from trizone.router.metrics import RequestMetrics
 from trizone.router.operations import REGISTRY
 from trizone.router.reads.index_wait import IndexWaitingExecutor
-from trizone.router.shapes.model import targets
+from trizone.router.scaling.operations import SCALING_REGISTRY
+from trizone.router.shapes.model import scaling_targets, targets
 from trizone.router.status_page import status_pages
 from trizone.router.workers import WORKERS
 
@@ -68,7 +69,7 @@ class Router:
         self._fault_agent = FaultAgent(settings, transport)
         transport = self._fault_agent.transport
         self.region = settings.region
-        self.requests = RequestMetrics(REGISTRY)
+        self.requests = RequestMetrics(REGISTRY | SCALING_REGISTRY)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
@@ -83,8 +84,8 @@ class Router:
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
         self._gateway = Gateway(
-            targets=targets(),
-            registry=ControlPlaneLimit().wrap(REGISTRY),
+            targets=targets() | scaling_targets(),
+            registry=ControlPlaneLimit().wrap(REGISTRY) | SCALING_REGISTRY,
             hot_keys=self.hot_keys.page,
             catalog=self.catalog,
             executor=self.executor,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes router/shapes/model.json: the input shapes of every operation, from the service models that botocore ships.
+"""Writes router/shapes/*.json: the input shapes of every operation, from the service models that botocore ships.
 
 Run it in the project's environment after botocore (a development dependency) has moved. Names, types and bounds only:
 no prose.
@@ -13,17 +13,19 @@ from typing import Any
 
 MODEL_FILE = Path(__file__).resolve().parents[1] / "router" / "shapes" / "model.json"
 SERVICES = ("dynamodb", "dynamodbstreams")
+SCALING_FILE = MODEL_FILE.with_name("scaling_model.json")
+SCALING_SERVICES = ("application-autoscaling",)
 BOUNDS = ("enum", "min", "max", "pattern")
 
 
-def generate() -> dict[str, Any]:
+def generate(names: tuple[str, ...] = SERVICES) -> dict[str, Any]:
     """The whole model: `{"botocore": version, "services": {target prefix: {"operations", "shapes"}}}`."""
     import botocore
     import botocore.session
 
     session = botocore.session.get_session()
     services = {}
-    for name in SERVICES:
+    for name in names:
         model = session.get_service_model(name)
         services[model.metadata["targetPrefix"]] = _service(model)
     return {"botocore": botocore.__version__, "services": services}
@@ -78,3 +80,4 @@ def _collect(shape: Any, shapes: dict[str, Any]) -> None:
 
 if __name__ == "__main__":
     MODEL_FILE.write_text(render(generate()))
+    SCALING_FILE.write_text(render(generate(SCALING_SERVICES)))

@@ -14,6 +14,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, is_sure
 from trizone.router.access.credentials import Account, Credentials
 from trizone.router.access.sigv4 import Request, Verifier
+from trizone.router.scaling.names import SERVICE, TARGET_PREFIX
 
 if TYPE_CHECKING:
     from trizone.cluster.topology import Topology
@@ -47,6 +48,7 @@ class Guard:
         self.refusals: dict[str, int] = {}
         self._enforces = mode == "enforce"
         self._verifier = Verifier(region, credentials.find)
+        self._scaling_verifier = Verifier(region, credentials.find, SERVICE)
         self._region = region
         self._wall = wall
         self._topology = topology
@@ -56,8 +58,9 @@ class Guard:
         """Who signed the request. Raises ApiError."""
         now = self._wall()
         circumstances = ConditionContext(address, secure, now)
+        scaling = request.headers.get(b"x-amz-target", b"").startswith(TARGET_PREFIX) and request.method == b"POST"
         try:
-            access_key, key = self._verifier.verify(request, now)
+            access_key, key = (self._scaling_verifier if scaling else self._verifier).verify(request, now)
         except ApiError as error:
             self._refuse(error, address, "")
             return Principal("", None, circumstances)

@@ -13,7 +13,8 @@ from trizone.cluster.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, policy_of
 from trizone.dynamo.wildcards import glob, variables
-from trizone.router.shapes.model import targets
+from trizone.router.scaling.names import SERVICE as SCALING_SERVICE
+from trizone.router.shapes.model import scaling_targets, targets
 
 WARNINGS_MAX = 10
 CONDITION_KEYS = {
@@ -58,9 +59,8 @@ def policy_warnings(
 
 def _scope(statement: Statement, account_id: str, regions: Collection[str]) -> Iterator[str]:
     for resource in statement.resources.texts:
-        if not resource.startswith("arn:aws:s3:::") and (
-            reason := _mismatch(resource, "dynamodb", regions, account_id)
-        ):
+        service = SCALING_SERVICE if resource.split(":")[2:3] == [SCALING_SERVICE] else "dynamodb"
+        if not resource.startswith("arn:aws:s3:::") and (reason := _mismatch(resource, service, regions, account_id)):
             yield f"the resource {resource!r} never matches: {reason}."
     principals = list(statement.principals or ())
     for condition in statement.conditions:
@@ -104,6 +104,7 @@ def _meant(name: str, known: dict[str, str]) -> str:
 
 @cache
 def _actions() -> dict[str, str]:
-    """Actions by their lower-case name without the service."""
+    """Actions by their lower-case name, without the service for those of DynamoDB."""
     names = {shape.operation for shape in targets().values()}.union(*_JUDGED_AS.values())
-    return {name.lower(): f"dynamodb:{name}" for name in names if name.lower() not in _JUDGED_AS}
+    scaling = {shape.operation.lower(): shape.operation for shape in scaling_targets().values()}
+    return scaling | {name.lower(): f"dynamodb:{name}" for name in names if name.lower() not in _JUDGED_AS}

@@ -129,7 +129,8 @@ class Verifier(Generic[H]):
     `holder_of` finds the holder of (access key, session token), or raises ApiError: `unrecognized`, `expired_token`.
     """
 
-    def __init__(self, region: str, holder_of: Callable[[str, str], H]) -> None:
+    def __init__(self, region: str, holder_of: Callable[[str, str], H], service: str = SERVICE) -> None:
+        self._service = service
         self._region = region
         self._holder_of = holder_of
         self._keys: dict[tuple[str, str], tuple[bytes, bytes]] = {}
@@ -191,7 +192,7 @@ class Verifier(Generic[H]):
             b";".join(signed),
             "/".join(scope),
             complete=b"host" in signed and all(name in signed for name in _MUST_BE_SIGNED),
-            at_home=scope[1:] == [self._region, SERVICE, TERMINATOR],
+            at_home=scope[1:] == [self._region, self._service, TERMINATOR],
         )
 
     def _claim_of_query(self, request: Request) -> Claim:
@@ -262,8 +263,8 @@ class Verifier(Generic[H]):
         told = ""
         if region != self._region:
             told += f"Credential should be scoped to a valid region, not '{region}'. "
-        if service != SERVICE:
-            told += f"Credential should be scoped to correct service: '{SERVICE}'. "
+        if service != self._service:
+            told += f"Credential should be scoped to correct service: '{self._service}'. "
         if terminator != TERMINATOR:
             told += f"Credential should be scoped with a valid terminator: '{TERMINATOR}', not '{terminator}'. "
         if date != claim.date[:8]:

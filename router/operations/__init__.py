@@ -27,6 +27,7 @@ _FILES = {
     "DescribeLimits": "describe_limits",
     "DescribeStream": "describe_stream",
     "DescribeTable": "describe_table",
+    "DescribeTableReplicaAutoScaling": "describe_table_replica_auto_scaling",
     "DescribeTimeToLive": "describe_time_to_live",
     "ExecuteStatement": "execute_statement",
     "ExecuteTransaction": "execute_transaction",
@@ -59,6 +60,7 @@ _FILES = {
     "UpdateGlobalTableSettings": "update_global_table_settings",
     "UpdateItem": "update_item",
     "UpdateTable": "update_table",
+    "UpdateTableReplicaAutoScaling": "update_table_replica_auto_scaling",
     "UpdateTimeToLive": "update_time_to_live",
 }
 """Each file's `plan` is the operation. This table is the only list of them."""

@@ -9,12 +9,14 @@ import orjson
 
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table, Throughput
+from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.global_tables import describe_settings, find_global_table, replication_group
 from trizone.router.tables.replicas import with_shared_changes
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID, refuse
+from trizone.router.tables.warm_throughput import with_warmth
 
 NOT_SUPPORTED: Final = (
     "GlobalTableProvisionedWriteCapacityAutoScalingSettingsUpdate",
@@ -39,7 +41,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         now = context.clock.wall()
         changed = await change_table(
             lambda: find_global_table(name, context, for_settings=True),
-            lambda table: with_shared_changes(table, _changed(table, body, now), now),
+            lambda table: with_shared_changes(table, with_warmth(table, _changed(table, body, now)), now),
             context,
         )
         return orjson.dumps(describe_settings(changed))
@@ -62,11 +64,15 @@ def _changed(table: Table, body: dict[str, Any], now: float) -> Table:
     if billing == "PAY_PER_REQUEST":
         if units:
             raise validation(f"{INVALID}Write capacity units cannot be specified when BillingMode is PAY_PER_REQUEST")
-        since = table.on_demand_since if table.billing == billing else now
-        return msgspec.structs.replace(table, billing=billing, on_demand_since=since, throughput=Throughput())
+        if table.billing == billing:
+            return table
+        switches = switches_with(now, table.on_demand_switches)
+        return msgspec.structs.replace(
+            table, billing=billing, on_demand_since=now, on_demand_switches=switches, throughput=Throughput()
+        )
     if table.billing != billing and not units:
         raise validation(f"{INVALID}Write capacity units must be specified when BillingMode is PROVISIONED")
-    throughput = msgspec.structs.replace(
-        table.throughput, write=units or table.throughput.write, read=table.throughput.read or units or 1
-    )
+    if not units or units == table.throughput.write:
+        return table
+    throughput = changed_throughput(table.throughput, table.throughput.read or units, units, now)
     return msgspec.structs.replace(table, billing=billing, throughput=throughput)

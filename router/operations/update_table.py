@@ -8,7 +8,9 @@ import msgspec
 import orjson
 
 from trizone.dynamo.errors import limit_exceeded, validation
+from trizone.dynamo.scaling import without_orphaned_targets
 from trizone.dynamo.table import Table, Throughput
+from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables import table_checks as checks
@@ -21,7 +23,6 @@ from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table
-from trizone.router.tables.throughput_changes import changed_throughput, switches_with
 from trizone.router.tables.update_rules import check_changes
 from trizone.router.tables.warm_throughput import with_warmth
 
@@ -76,7 +77,12 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     table = _with_ceilings(table, body.get("OnDemandThroughput") or {})
     table = _with_warm_throughput(table, body.get("WarmThroughput") or {})
     table = with_warmth(before, with_updated_indexes(table, body, now))
+    table = without_orphaned_targets(table)
     changes: dict[str, Any] = {}
+    if table.billing == "PAY_PER_REQUEST":
+        changes["read_overrides"] = {}
+    elif table.region in table.read_overrides and "ProvisionedThroughput" in body:
+        changes["read_overrides"] = table.read_overrides | {table.region: table.throughput.read}
     if "StreamSpecification" in body:
         if others(table) and not body["StreamSpecification"]["StreamEnabled"]:
             raise validation(f"{INVALID}Disabling Stream is not allowed for a Global Table replica.")

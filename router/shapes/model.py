@@ -8,21 +8,32 @@ from typing import Any
 
 import orjson
 
+from trizone.router.scaling.names import PREFIX
 from trizone.router.shapes.validation import OperationShape, compile_service
 
 
 @cache
-def model() -> dict[str, Any]:
-    """The content of `model.json`, which `tools/generate_model.py` writes."""
-    content: dict[str, Any] = orjson.loads(files(__package__).joinpath("model.json").read_bytes())
+def model(file: str = "model.json") -> dict[str, Any]:
+    """The content of a file that `tools/generate_model.py` writes."""
+    content: dict[str, Any] = orjson.loads(files(__package__).joinpath(file).read_bytes())
     return content
 
 
 @cache
 def targets() -> dict[bytes, OperationShape]:
     """Every operation by the value of its `X-Amz-Target` header, such as b"DynamoDB_20120810.PutItem"."""
+    return _compile(model(), "")
+
+
+@cache
+def scaling_targets() -> dict[bytes, OperationShape]:
+    """As `targets`, for Application Auto Scaling."""
+    return _compile(model("scaling_model.json"), PREFIX)
+
+
+def _compile(content: dict[str, Any], name_prefix: str) -> dict[bytes, OperationShape]:
     return {
         f"{prefix}.{operation}".encode(): shape
-        for prefix, service in model()["services"].items()
-        for operation, shape in compile_service(service).items()
+        for prefix, service in content["services"].items()
+        for operation, shape in compile_service(service, name_prefix).items()
     }

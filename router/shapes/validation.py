@@ -86,15 +86,15 @@ def _gathered(shape: Shape, body: dict[str, Any]) -> list[str]:
     return errors
 
 
-def compile_service(service: dict[str, Any]) -> dict[str, OperationShape]:
-    """The operations of one service of `model.json`, by name."""
+def compile_service(service: dict[str, Any], prefix: str = "") -> dict[str, OperationShape]:
+    """The operations of one service of `model.json`, by name. `prefix` starts their names inside the router."""
     compiler = _Compiler(service["shapes"], frozenset(service["operations"].values()))
     operations = {}
     for operation, name in service["operations"].items():
         members = service["shapes"][name]["members"] if name else {}
         # GetShardIterator and similar operations name streams; global table operations name other resources.
         names_table = members.get("TableName") == "TableArn"
-        operations[operation] = OperationShape(operation, compiler.shape(name) if name else None, names_table)
+        operations[operation] = OperationShape(prefix + operation, compiler.shape(name) if name else None, names_table)
     return operations
 
 

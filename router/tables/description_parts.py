@@ -5,12 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.dynamo.table import KeySchema, Throughput
+from trizone.dynamo.throughput_changes import decreases_today
 
 ON_DEMAND_READ_UNITS = 12_000
 ON_DEMAND_WRITE_UNITS = 4_000
 """The initial capacity of an on-demand table or index, which is also its warm throughput."""
-
-SECONDS_A_DAY = 86_400
 
 
 def key_schema(keys: KeySchema) -> list[dict[str, str]]:
@@ -24,12 +23,6 @@ def warm_units(billing: str, throughput: Throughput, read: int, write: int) -> t
     if billing == "PAY_PER_REQUEST":
         return max(read, ON_DEMAND_READ_UNITS), max(write, ON_DEMAND_WRITE_UNITS)
     return max(read, throughput.read), max(write, throughput.write)
-
-
-def decreases_today(throughput: Throughput, now: float) -> int:
-    """How often it was lowered on this day (UTC)."""
-    same_day = int(throughput.last_decrease // SECONDS_A_DAY) == int(now // SECONDS_A_DAY)
-    return throughput.decreases_today if same_day else 0
 
 
 def provisioned_throughput(throughput: Throughput, now: float) -> dict[str, Any]:

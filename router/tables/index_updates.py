@@ -13,6 +13,7 @@ import msgspec
 
 from trizone.dynamo.errors import ApiError, limit_exceeded, resource_in_use, resource_not_found, validation
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput
+from trizone.dynamo.throughput_changes import changed_throughput
 from trizone.router.tables import table_checks as checks
 from trizone.router.tables import warm_throughput
 from trizone.router.tables.index_checks import (
@@ -24,7 +25,6 @@ from trizone.router.tables.index_checks import (
 )
 from trizone.router.tables.index_definitions import index_of
 from trizone.router.tables.table_checks import INVALID
-from trizone.router.tables.throughput_changes import changed_throughput
 from trizone.router.tables.update_rules import occupies_table
 
 ACTIONS = ("Create", "Update", "Delete")

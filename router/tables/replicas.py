@@ -14,19 +14,21 @@ import msgspec
 
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.regions import PRESENT, made_global, next_since, replica_of, with_entry
+from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.router.tables import table_checks as checks
+from trizone.router.tables.description_parts import warm_throughput
 from trizone.router.tables.stream_definitions import changed_streams
 from trizone.router.tables.table_checks import INVALID
 
 ACTIONS: Final = ("Create", "Update", "Delete", "Disassociate")
 OVERRIDES: Final = (
     "KMSMasterKeyId",
-    "ProvisionedThroughputOverride",
     "OnDemandThroughputOverride",
     "GlobalSecondaryIndexes",
     "TableClassOverride",
 )
+READ_OVERRIDE: Final = "ProvisionedThroughputOverride"
 SOURCE_MS: Final = 86_400_000
 """How long a region cannot be removed after it was the source of a new replica."""
 VIEW: Final = "NEW_AND_OLD_IMAGES"
@@ -44,6 +46,8 @@ _SHARED: Final = (
     "sse_key",
     "ttl_attribute",
     "global_version",
+    "scaling",
+    "read_overrides",
 )
 
 
@@ -60,7 +64,7 @@ def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> 
             raise checks.not_supported("Disassociate")
         wanted = update[given[0]]
         checks.refuse(wanted, OVERRIDES)
-        if given == ["Update"]:
+        if given == ["Update"] and READ_OVERRIDE not in wanted:
             raise validation(NO_ACTIONS)
         named.append(wanted["RegionName"])
     for name in named:
@@ -80,9 +84,25 @@ def with_replica_updates(
     for update in updates:
         if (wanted := update.get("Create")) is not None:
             table = with_replica(table, wanted["RegionName"], region, regions, now)
+            table = _with_read_override(table, wanted)
+        elif (wanted := update.get("Update")) is not None:
+            table = _with_read_override(table, wanted)
         elif (wanted := update.get("Delete")) is not None:
             table = without_replica(table, wanted["RegionName"], region, now)
     return table
+
+
+def _with_read_override(table: Table, wanted: Mapping[str, Any]) -> Table:
+    region, units = wanted["RegionName"], wanted.get(READ_OVERRIDE, {}).get("ReadCapacityUnits")
+    if not is_replica(table, region):
+        raise replica_not_found(table, region)
+    overrides = {other: read for other, read in table.read_overrides.items() if other != region}
+    if units is not None:
+        if table.billing == "PAY_PER_REQUEST":
+            raise validation(f"{INVALID}{READ_OVERRIDE} cannot be specified when BillingMode is PAY_PER_REQUEST")
+        checks.check_throughput_bounds({"ReadCapacityUnits": units, "WriteCapacityUnits": table.throughput.write})
+        overrides[region] = units
+    return msgspec.structs.replace(table, read_overrides=overrides)
 
 
 def with_replica(table: Table, added: str, region: str, regions: Collection[str], now: float) -> Table:
@@ -99,7 +119,7 @@ def with_replica(table: Table, added: str, region: str, regions: Collection[str]
             f"Failed to create a the new replica of table with name: ‘{table.name}’ because one or more replicas "
             "already existed as tables."
         )
-    table = _with_stream(table, now)
+    table = with_inherited_targets(_with_stream(table, now), region, added)
     table = made_global(table, region, int(now * 1000))
     if not table.global_version:
         table = msgspec.structs.replace(table, global_version="2019.11.21")
@@ -189,7 +209,9 @@ def with_shared_changes(before: Table, after: Table, now: float) -> Table:
 def describe_replicas(table: Table) -> dict[str, Any]:
     """The replica members of a table's description, which list only the other regions."""
     found = [
-        {"RegionName": replica.region, "ReplicaStatus": status_of(replica)} | _indexes(table)
+        {"RegionName": replica.region, "ReplicaStatus": status_of(replica)}
+        | _indexes(table)
+        | _override(table, replica.region)
         for replica in others(table)
     ]
     failed = [
@@ -219,3 +241,10 @@ def _indexes(table: Table) -> dict[str, Any]:
     if not table.global_indexes:
         return {}
     return {"GlobalSecondaryIndexes": [{"IndexName": index.name} for index in table.global_indexes]}
+
+
+def _override(table: Table, region: str) -> dict[str, Any]:
+    if (read := table.read_overrides.get(region)) is None:
+        return {}
+    warm = max(read, table.warm_read), max(table.throughput.write, table.warm_write)
+    return {READ_OVERRIDE: {"ReadCapacityUnits": read}, "WarmThroughput": warm_throughput(warm)}

@@ -16,6 +16,11 @@ ATTEMPTS_MAX = 50
 """One concurrent change succeeds in each round, so this many concurrent changes all succeed."""
 NEW_INDEX_WAIT_S = 10.0
 """How long a change waits for the partitions of a new index to elect their leaders."""
+_GATED_MEMBERS = {
+    Feature.TABLE_METADATA: ("recovery_days", "stream_attachments"),
+    Feature.AUTO_SCALING: ("scaling", "read_overrides"),
+    Feature.THROTTLING: ("insights",),
+}
 
 
 async def change_table(
@@ -48,11 +53,10 @@ async def change_table(
 
 def _check_feature_level(before: Table, after: Table, context: RequestContext) -> None:
     """An older process would drop these members, and would not enforce a stream's policy."""
-    enabled = context.catalog.topology.enabled
-    metadata = (before.recovery_days, before.stream_attachments) != (after.recovery_days, after.stream_attachments)
-    insights = before.insights != after.insights
-    if (metadata and not enabled(Feature.TABLE_METADATA)) or (insights and not enabled(Feature.THROTTLING)):
-        raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
+    for feature, members in _GATED_MEMBERS.items():
+        changed = any(getattr(before, member) != getattr(after, member) for member in members)
+        if changed and not context.catalog.topology.enabled(feature):
+            raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
 
 
 async def _wait_for_new_index(table: Table, context: RequestContext) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Throughput
-from trizone.router.tables.throughput_changes import changed_throughput, switches_with
+from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 
 MIDNIGHT = 20_000 * 86_400.0
 HOUR = 3_600.0

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
 from trizone.dynamo.table import Throughput
-from trizone.router.tables.description_parts import SECONDS_A_DAY, decreases_today
 
+SECONDS_A_DAY = 86_400
 FREE_DECREASES = 4
 """DynamoDB allows this many decreases per UTC day at any time; each further one must wait after the last."""
 DECREASE_INTERVAL_S = 3_600
@@ -59,11 +59,22 @@ def switches_with(now: float, switches: Sequence[float]) -> tuple[float, ...]:
     return (*recent, now)
 
 
+def decreases_today(throughput: Throughput, now: float) -> int:
+    """How often it was lowered on this day (UTC)."""
+    same_day = int(throughput.last_decrease // SECONDS_A_DAY) == int(now // SECONDS_A_DAY)
+    return throughput.decreases_today if same_day else 0
+
+
+def next_decrease_at(current: Throughput, now: float) -> float:
+    """When a decrease is allowed. Both the count and the waiting period reset at midnight UTC (DDB-TABLE-184)."""
+    if decreases_today(current, now) < FREE_DECREASES:
+        return now
+    return min(current.last_decrease + DECREASE_INTERVAL_S, (now // SECONDS_A_DAY + 1) * SECONDS_A_DAY)
+
+
 def _check_decrease(current: Throughput, now: float) -> None:
-    """Both the count and the waiting period reset at midnight UTC (DDB-TABLE-184)."""
-    count, midnight = decreases_today(current, now), (now // SECONDS_A_DAY + 1) * SECONDS_A_DAY
-    next_at = min(current.last_decrease + DECREASE_INTERVAL_S, midnight)
-    if count < FREE_DECREASES or now >= next_at:
+    count, next_at = decreases_today(current, now), next_decrease_at(current, now)
+    if now >= next_at:
         return
     raise limit_exceeded(
         "Subscriber limit exceeded: Provisioned throughput decreases are limited within a given UTC day. "

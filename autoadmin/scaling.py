@@ -1,0 +1,139 @@
+"""Adapts capacity to consumption: auto scaling of provisioned tables, and warm throughput of on-demand tables. Pure.
+
+These changes stay in their region. Each region of a global table measures its own consumption, which includes the
+replicated writes, and an automatic change must never overwrite a user's concurrent change in another region.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from math import ceil, inf
+from typing import TypeAlias
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.catalog import Catalog, CatalogChange, next_change
+from trizone.autoadmin.record_changes import with_records
+from trizone.cluster.scaling_activities import ACTIVITIES, ScalingActivity, activities_id
+from trizone.cluster.throttling import policy_of
+from trizone.cluster.topology import CatalogTable
+from trizone.dynamo.scaling import SCALE_IN_MINUTES, capacity_owner, targets_in, tracked_units, with_capacity_owner
+from trizone.dynamo.table import Index, ScalableTarget, Table
+from trizone.dynamo.throughput_changes import changed_throughput, next_decrease_at
+from trizone.dynamo.throughput_limits import ThrottlingPolicy
+
+ACTIVITIES_KEPT = 20
+"""For each target."""
+MANUAL_CHANGE_S = 60 * SCALE_IN_MINUTES
+"""How long units that a user set outside the bounds stay. AWS's alarms need three periods of five minutes."""
+
+Units: TypeAlias = tuple[float, float]
+"""Read and write units a second."""
+Minutes: TypeAlias = Callable[[int], Sequence[Units]]
+"""The consumption of a table id in each finished minute, oldest first."""
+
+
+def with_scaled_tables(catalog: Catalog, region: str, minutes: Minutes, now: float) -> CatalogChange | None:
+    """The change that applies all scalable targets and records their activities. `now` is wall-clock time."""
+    known = ACTIVITIES.all(catalog.topology.records)
+    changes: dict[str, tuple[ScalingActivity, ...] | None] = dict.fromkeys(known)  # those without a target are deleted
+    tables: dict[int, Table] = {}
+    for table in (record.table for record in catalog.topology.tables.values() if record.table.scaling):
+        wanted: dict[str, dict[str, int]] = {}
+        for target in targets_in(table, region):
+            record_id = activities_id(table.id, target.dimension)
+            changes.pop(record_id, None)
+            history = known.get(record_id, ())
+            if activity := _next_activity(table, target, history, minutes, now):
+                changes[record_id] = (activity, *history)[:ACTIVITIES_KEPT]
+                wanted.setdefault(target.dimension.index, {})[target.dimension.direction] = activity.after
+        for index, units in wanted.items():
+            tables[table.id] = _with_units(tables.get(table.id, table), index, units, now)
+    return with_records(catalog, ACTIVITIES, changes, _with_tables(catalog, tables.values()))
+
+
+def _next_activity(
+    table: Table, target: ScalableTarget, history: Sequence[ScalingActivity], minutes: Minutes, now: float
+) -> ScalingActivity | None:
+    owner = capacity_owner(table, target.dimension.index)
+    if owner is None or table.billing != "PROVISIONED" or table.status != "ACTIVE":
+        return None
+    throughput, writes = owner.throughput, target.dimension.direction == "Write"
+    units = throughput.write if writes else throughput.read
+    changed = max(throughput.last_increase, throughput.last_decrease)
+    after, cause = min(max(units, target.minimum), target.maximum), ""
+    if after == units or target.bounds_changed < changed > now - MANUAL_CHANGE_S:
+        if target.policy is None:
+            return None
+        after = tracked_units(target, units, [minute[writes] for minute in minutes(_table_id(owner))])
+        cause = target.policy.name
+        if after < units and (now < target.created + 60 * SCALE_IN_MINUTES or now < changed + 60):
+            return None
+        cooldown = target.policy.scale_in_cooldown if after < units else target.policy.scale_out_cooldown
+        alike = (each.time for each in history if (each.after < each.before) == (after < units))
+        if now < next(alike, -inf) + (cooldown or 0):
+            return None
+    if after == units or (after < units and now < next_decrease_at(throughput, now)):
+        return None
+    return ScalingActivity(now, units, after, cause)
+
+
+def _with_units(table: Table, index: str, units: dict[str, int], now: float) -> Table:
+    """Both directions change together, which counts as one decrease. The warm throughput never falls."""
+    owner = capacity_owner(table, index)
+    assert owner is not None
+    old = owner.throughput
+    new = changed_throughput(old, units.get("Read", old.read), units.get("Write", old.write), now)
+    warm_read, warm_write = max(owner.warm_read, old.read), max(owner.warm_write, old.write)
+    return with_capacity_owner(table, replace(owner, throughput=new, warm_read=warm_read, warm_write=warm_write))
+
+
+class PeakTracker:
+    """Raises the warm throughput of throttled on-demand tables to twice their peak, `delay_s` after a new peak.
+
+    Deadlines are not stored: a failover can only lengthen the delay.
+    """
+
+    def __init__(self, delay_s: float) -> None:
+        self._delay_s = delay_s
+        self._deadlines: dict[int, float] = {}
+
+    def change(self, catalog: Catalog, peak: Callable[[int], Units], now: float) -> CatalogChange | None:
+        """The change for all peaks that are due. `peak` takes a table id, and `now` is boot time."""
+        policy = policy_of(catalog.topology)
+        known, self._deadlines = self._deadlines, {}
+        tables: dict[int, Table] = {}
+        for table in (record.table for record in catalog.topology.tables.values()):
+            if not table.name or table.billing != "PAY_PER_REQUEST" or not policy.applies_to(table):
+                continue
+            owners: tuple[Table | Index, ...] = (table, *table.global_indexes)
+            for owner in owners:
+                table_id = _table_id(owner)
+                if (warmer := _warmer(owner, peak(table_id), policy)) is None:
+                    continue
+                if (deadline := known.get(table_id, now + self._delay_s)) > now:
+                    self._deadlines[table_id] = deadline
+                else:
+                    tables[table.id] = with_capacity_owner(tables.get(table.id, table), warmer)
+        return _with_tables(catalog, tables.values())
+
+
+def _warmer(owner: Table | Index, peak: Units, policy: ThrottlingPolicy) -> Table | Index | None:
+    read = _doubled(peak[0], owner.warm_read, policy.on_demand_read_units, policy.account_read_units)
+    write = _doubled(peak[1], owner.warm_write, policy.on_demand_write_units, policy.account_write_units)
+    unchanged = (read, write) == (owner.warm_read, owner.warm_write)
+    return None if unchanged else replace(owner, warm_read=read, warm_write=write)
+
+
+def _doubled(peak: float, warm: int, initial: int, quota: int) -> int:
+    wanted = min(ceil(2 * peak), quota)
+    return wanted if wanted > max(warm, initial) else warm
+
+
+def _table_id(owner: Table | Index) -> int:
+    return owner.id if isinstance(owner, Table) else owner.table
+
+
+def _with_tables(catalog: Catalog, tables: Iterable[Table]) -> CatalogChange | None:
+    records = tuple(CatalogTable(table, catalog.topology.version + 1) for table in tables)
+    return next_change(catalog, tables=records) if records else None

@@ -1,0 +1,49 @@
+"""How Application Auto Scaling names its operations, and the tables and indexes that it scales."""
+
+from __future__ import annotations
+
+import re
+from hashlib import blake2b
+from typing import Final
+from uuid import UUID
+
+from trizone.dynamo.table import ScalingDimension
+
+SERVICE: Final = "application-autoscaling"
+"""The name in signatures, ARNs and policy actions."""
+PREFIX: Final = f"{SERVICE}:"
+"""Starts the router's names of its operations, because DynamoDB has a TagResource too."""
+TARGET_PREFIX: Final = b"AnyScaleFrontendService."
+NAMESPACE: Final = "dynamodb"
+RESOURCE_ID: Final = re.compile(r"table/([a-zA-Z0-9_.-]{3,255})(?:/index/([a-zA-Z0-9_.-]{3,255}))?")
+ROLE: Final = "AWSServiceRoleForApplicationAutoScaling_DynamoDBTable"
+
+
+def resource_id(table: str, dimension: ScalingDimension) -> str:
+    """The ResourceId."""
+    return f"table/{table}/index/{dimension.index}" if dimension.index else f"table/{table}"
+
+
+def dimension_name(dimension: ScalingDimension) -> str:
+    """The ScalableDimension."""
+    return f"{NAMESPACE}:{'index' if dimension.index else 'table'}:{dimension.direction}CapacityUnits"
+
+
+def metric_name(dimension: ScalingDimension) -> str:
+    """The PredefinedMetricType."""
+    return f"DynamoDB{dimension.direction}CapacityUtilization"
+
+
+def derived_id(*parts: object) -> UUID:
+    """An id that depends only on `parts`, so it needs no storage."""
+    return UUID(bytes=blake2b(repr(parts).encode(), digest_size=16).digest())
+
+
+def target_arn(region: str, account_id: str, resource: str, dimension: str) -> str:
+    """The ScalableTargetARN for a ResourceId and a ScalableDimension."""
+    return f"arn:aws:{SERVICE}:{region}:{account_id}:scalable-target/{derived_id(resource, dimension).hex}"
+
+
+def role_arn(account_id: str) -> str:
+    """The service-linked role, which AWS shows whichever role a request named."""
+    return f"arn:aws:iam::{account_id}:role/aws-service-role/{NAMESPACE}.{SERVICE}.amazonaws.com/{ROLE}"

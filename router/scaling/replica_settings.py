@@ -1,0 +1,66 @@
+"""The auto scaling settings of a global table's replicas, as DynamoDB's own operations find and describe them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.scaling import find_target
+from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
+from trizone.router.context import RequestContext
+from trizone.router.scaling.names import role_arn
+from trizone.router.scaling.settings import CONFIGURATION, describe_configuration
+from trizone.router.tables.global_tables import replication_group
+from trizone.router.tables.replicas import others
+from trizone.router.tables.table_lookup import own_table_name
+
+
+async def find_replicated_table(name: str, context: RequestContext) -> Table:
+    """The table of this name or ARN. Raises `ResourceNotFoundException`, also if it has no other replica."""
+    name = own_table_name(name, context.region, context.account_id)
+    await context.catalog.refresh()
+    table = context.catalog.topology.table_named(name)
+    if table is None or not others(table):
+        raise ApiError("ResourceNotFoundException", f"Global table with name: '{name}' does not exist.")
+    return table
+
+
+def describe_auto_scaling(table: Table, account_id: str) -> bytes:
+    """The response with the TableAutoScalingDescription."""
+
+    def both(prefix: str, index: str, region: str) -> dict[str, Any]:
+        return {
+            f"{prefix}{each.direction}CapacityAutoScalingSettings": _settings(find_target(table, each), account_id)
+            for each in (ScalingDimension("Read", index, region), ScalingDimension("Write", index))
+        }
+
+    replicas = [
+        {
+            "RegionName": region,
+            "ReplicaStatus": status,
+            **both("ReplicaProvisioned", "", region),
+            "GlobalSecondaryIndexes": [
+                {"IndexName": index.name, "IndexStatus": index.status, **both("Provisioned", index.name, region)}
+                for index in table.global_indexes
+            ],
+        }
+        for region, status in replication_group(table)
+    ]
+    description = {"TableName": table.name, "TableStatus": table.status, "Replicas": replicas}
+    return orjson.dumps({"TableAutoScalingDescription": description})
+
+
+def _settings(target: ScalableTarget | None, account_id: str) -> dict[str, Any]:
+    if target is None:
+        return {"AutoScalingDisabled": True, "ScalingPolicies": []}
+    policies = [target.policy] if target.policy else []
+    return {
+        "MinimumUnits": target.minimum,
+        "MaximumUnits": target.maximum,
+        "AutoScalingRoleArn": role_arn(account_id),
+        "ScalingPolicies": [
+            {"PolicyName": each.name, CONFIGURATION: describe_configuration(each)} for each in policies
+        ],
+    }
