@@ -355,19 +355,23 @@ def _tables_of(table: Table) -> set[int]:
 
 
 def _dropped(topology: Topology, tables: Collection[int], version: int) -> tuple[Partition, ...]:
-    """Drop orders for all replicas of these tables, including replicas that already had an order."""
+    """Drop orders for the active and sealed partitions of these tables."""
     return tuple(
-        replace(
-            partition,
-            state=PartitionState.DROPPED,
-            replicas=(*partition.replicas, *_ordered(topology, partition)),
-            leaving=(),
-            dropping=(),
-            change=MembershipChange.NONE,
-            version=version,
-        )
+        replace(as_dropped(topology, partition), version=version)
         for table in sorted(tables)
-        for partition in topology.partitions_of(table)
+        for partition in (*topology.partitions_of(table), *topology.sealed_partitions_of(table))
+    )
+
+
+def as_dropped(topology: Topology, partition: Partition) -> Partition:
+    """The order to drop all replicas of a partition, including those that already had an order."""
+    return replace(
+        partition,
+        state=PartitionState.DROPPED,
+        replicas=(*partition.replicas, *_ordered(topology, partition)),
+        leaving=(),
+        dropping=(),
+        change=MembershipChange.NONE,
     )
 
 

@@ -94,6 +94,10 @@ class Control:
 
         return await self.change(limited)
 
+    def has_room(self) -> bool:
+        """Whether the catalog may grow."""
+        return self._size_limit.has_room(self.topology)
+
     async def _outcome(self, make: Make) -> Topology | Exception:
         """The new topology or the error. Errors are returned, because the caller may no longer be waiting."""
         try:

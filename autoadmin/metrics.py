@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from trizone.autoadmin.service import AutoAdmin
+from trizone.cluster.splits import SPLIT_CAUSES, split_summary
 from trizone.cluster.topology import PartitionState
 
 
@@ -17,8 +18,8 @@ class AutoAdminMetrics(Collector):
     def __init__(self, service: AutoAdmin) -> None:
         self._service = service
 
-    def collect(self) -> Iterable[GaugeMetricFamily]:
-        """The gauges."""
+    def collect(self) -> Iterable[Metric]:
+        """The metric families."""
         topology, member = self._service.topology, self._service.member
         states = [partition.state for partition in topology.partitions.values()]
         statuses = [record.table.status for record in topology.tables.values()]
@@ -48,6 +49,7 @@ class AutoAdminMetrics(Collector):
         yield _gauge("nodes_known", "Storage nodes in the catalog.", len(topology.nodes))
         yield _gauge("nodes_live", "Storage nodes that report.", self._service.live_nodes)
         yield _gauge("routers_watching", "Routers that watch the catalog.", len(self._service.routers))
+        yield from self._splits()
         if self._service.serving:
             yield from self._health()
             yield self._hottest_keys()
@@ -65,12 +67,26 @@ class AutoAdminMetrics(Collector):
                 family.add_metric((base.name, table.index_name, str(partition.id)), share)
         return family
 
+    def _splits(self) -> Iterable[Metric]:
+        topology = self._service.topology
+        splits = CounterMetricFamily("trizone_autoadmin_splits", "Completed splits of partitions.", labels=("cause",))
+        for cause in SPLIT_CAUSES:
+            splits.add_metric((cause,), split_summary(topology).counts.get(cause, 0))
+        yield splits
+        partitions = topology.partitions.values()
+        splitting = sum(each.state is PartitionState.ACTIVE and each.split is not None for each in partitions)
+        sealed = sum(each.state is PartitionState.SEALED for each in partitions)
+        yield _gauge("partitions_splitting", "Partitions with an order to split.", splitting)
+        yield _gauge("partitions_sealed", "Partitions that have split and still hold changes.", sealed)
+
     def _health(self) -> Iterable[GaugeMetricFamily]:
         """Health metrics, which only the leader has."""
         now = self._service.summary
         yield _gauge("partitions_degraded", "Partitions that want a full replica on a live node.", now.degraded)
         yield _gauge("partitions_sharing_zone", "Partitions with two replicas in one zone.", now.sharing_zone)
         yield _gauge("partitions_changing", "Partitions whose replicas are being changed.", now.changing)
+        unsplittable = len(self._service.splits.triggers.unsplittable)
+        yield _gauge("partitions_unsplittable", "Hot partitions that do not split.", unsplittable)
         yield _gauge("nodes_silent", "Storage nodes of which nobody hears.", now.nodes_silent)
         yield _gauge("nodes_lost", "Silent storage nodes whose replicas are rebuilt on others.", now.nodes_lost)
         yield _gauge("nodes_draining", "Storage nodes that are to be emptied.", now.nodes_draining)

@@ -75,7 +75,7 @@ class Nodes:
         situation, seen = self._control.situation(), self._control.view.nodes
         held: Counter[int] = Counter()
         leaving: Counter[int] = Counter()
-        for partition in situation.active:
+        for partition in situation.in_use:
             for place in partition.replicas:
                 held[place.node] += 1
                 leaving[place.node] += place.replica in partition.leaving
@@ -112,7 +112,7 @@ def find(topology: Topology, name: str) -> NodePlace:
 def check_drain(situation: Situation, node: NodePlace) -> list[str]:
     """The note for a drain that the situation already includes. Raises NodeRequestRefused if it is impossible."""
     homeless = elsewhere = 0
-    for partition in situation.active:
+    for partition in situation.in_use:
         place = partition.replica_on(node.id)
         if place is None or place.replica in partition.leaving:
             continue
@@ -135,7 +135,7 @@ def check_drain(situation: Situation, node: NodePlace) -> list[str]:
 
 def check_removal(situation: Situation, node: NodePlace) -> None:
     """Raise NodeRequestRefused if the node must not be removed."""
-    held = sum(place.node == node.id for partition in situation.active for place in partition.replicas)
+    held = sum(place.node == node.id for partition in situation.in_use for place in partition.replicas)
     if held:
         raise NodeRequestRefused(
             f"Node {node.name} still holds {held} replicas: drain it, and wait until `trizone node list` shows none."
@@ -144,6 +144,6 @@ def check_removal(situation: Situation, node: NodePlace) -> None:
         return
     if not node.draining:
         raise NodeRequestRefused(f"Node {node.name} is live and may be given replicas: drain it first.")
-    ordered = sum(order.node == node.id for partition in situation.active for order in partition.dropping)
+    ordered = sum(order.node == node.id for partition in situation.in_use for order in partition.dropping)
     if ordered:
         raise NodeRequestRefused(f"Node {node.name} is about to drop {ordered} replicas: try again in a moment.")

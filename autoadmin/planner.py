@@ -22,9 +22,12 @@ from trizone.autoadmin.plans.members import Budget, plan_members
 from trizone.autoadmin.plans.orders import carried_out, plan_orders
 from trizone.autoadmin.plans.situation import VOTERS, Leaders, Rules, Situation
 from trizone.autoadmin.view import View
+from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.splits import partitions_needed
+from trizone.cluster.throttling import policy_of
 from trizone.cluster.topology import NodePlace, Partition, PartitionState, Topology
 from trizone.dynamo.keys import split_hashes
-from trizone.dynamo.table import Throughput
+from trizone.dynamo.table import Index, Table, Throughput
 
 PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
 PARTITION_WRITE_UNITS = 1_000
@@ -63,10 +66,10 @@ def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> list
 
 
 def _replaced_nodes(situation: Situation) -> tuple[int, ...]:
-    """Nodes that have a successor and hold no replica of an active partition."""
+    """Nodes that have a successor and hold no replica of a partition in use."""
     if not situation.health.successors:
         return ()
-    holders = {place.node for partition in situation.active for place in partition.replicas}
+    holders = {place.node for partition in situation.in_use for place in partition.replicas}
     return tuple(node for node in sorted(situation.health.successors) if node not in holders)
 
 
@@ -118,6 +121,17 @@ def _dropped(wanted: Topology, seen: View) -> frozenset[int]:
         if partition.state is PartitionState.DROPPED:
             ordered.update(place.replica for place in partition.replicas)
     return frozenset(ordered & dropped) | carried_out(wanted, seen)
+
+
+def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: Table, index: Index | None) -> int:
+    """How many partitions a new table or global index gets. The maximum bounds only what its throughput adds."""
+    throttled = policy_of(topology).applies_to(table)
+    on_demand = settings.partitions_per_throttled_table if throttled else settings.partitions_per_table
+    least, count = (
+        partition_count(table.billing, units, on_demand, settings.partitions_per_provisioned_table)
+        for units in (Throughput(), (index or table).throughput)
+    )
+    return max(least, min(max(count, partitions_needed(topology, table, index)), settings.partitions_per_table_max))
 
 
 def partition_count(billing: str, throughput: Throughput, on_demand: int, provisioned_min: int = 0) -> int:

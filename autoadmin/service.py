@@ -24,9 +24,10 @@ from trizone.autoadmin.levels import Levels, caller_name
 from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.nodes import Nodes
 from trizone.autoadmin.peers import METHOD as MEMBER_METHOD
-from trizone.autoadmin.periodic import run_periodically
+from trizone.autoadmin.periodic import capacity_tasks, run_periodically
 from trizone.autoadmin.planner import Rules
 from trizone.autoadmin.record_calls import RecordCalls
+from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.state import StateStore
 from trizone.autoadmin.summary import Summary, summary
 from trizone.autoadmin.tables import Tables
@@ -36,6 +37,7 @@ from trizone.cluster.convert import node_from_wire, update_to_wire
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.splits import SPLIT_METHOD
 from trizone.cluster.topology import Topology
 from trizone.cluster.transport import Handlers, Server, Stream, StreamHandler, Transport, TransportError, UnaryHandler
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -73,6 +75,8 @@ class AutoAdmin:
         self._tables = Tables(self._control, self._adoption, settings, clock)
         self._records = RecordCalls(self._control, self._adoption)
         self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
+        self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
+        self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks]
         self._users = Users(self._control, self._adoption, settings.cluster_id)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._sessions: dict[int, Stream] = {}  # by node; the newest counts
@@ -202,6 +206,7 @@ class AutoAdmin:
                 "Admin/PutUser": partial(self._changed, self._users.put),
                 "Admin/DeleteUser": partial(self._changed, self._users.delete),
                 "Admin/ChangeRecord": partial(self._changed, self._records.change),
+                SPLIT_METHOD: partial(self._changed, self.splits.request),
                 "Admin/Nodes": partial(self._changed, self._nodes.answer),
                 "Admin/Usage": partial(self._changed, self.admission.usage),
                 "Admin/HotKeys": partial(self._changed, self.admission.hot_keys),
@@ -312,6 +317,7 @@ class AutoAdmin:
         if not self._adoption.needed:
             place = node_from_wire(report.node)
             await self._control.change(lambda catalog: with_node(catalog, place))
+            await self.splits.heard(report)
 
     # --- routers ---
 
@@ -365,6 +371,7 @@ class AutoAdmin:
             routers=self.routers,
             pid=os.getpid(),
             member=self.member,
+            loads=self.splits.loads(),
         ).SerializeToString()
 
     def _is_stranger(self, cluster_id: str, who: str) -> bool:

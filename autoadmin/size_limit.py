@@ -38,6 +38,10 @@ class SizeLimit:
                 "delete tables, tags or policies first"
             )
 
+    def has_room(self, topology: Topology) -> bool:
+        """Whether the catalog is below the limit."""
+        return self._total(topology) < CATALOG_BYTES_MAX
+
     def _total(self, topology: Topology) -> int:
         records: list[tuple[int, CatalogTable | CatalogUser]] = [
             *topology.tables.items(),

@@ -26,7 +26,7 @@ class Summary:
 def summary(situation: Situation) -> Summary:
     """Compute the current counts."""
     degraded = sharing = changing = 0
-    for partition in situation.active:
+    for partition in situation.in_use:
         wanted = partition.wanted_voters
         degraded += len(wanted) < VOTERS or any(
             place.log_only or place.node not in situation.health.live for place in wanted

@@ -23,7 +23,7 @@ from trizone.autoadmin.catalog import (
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.member import LeadershipLost, NotLeader
-from trizone.autoadmin.planner import partition_count, place_tables
+from trizone.autoadmin.planner import initial_partitions, place_tables
 from trizone.autoadmin.plans.room import nodes_with_room
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import table_to_wire
@@ -115,11 +115,8 @@ class Tables:
         self, catalog: Catalog, table: Table, indexes: Sequence[Index], *, with_table: bool = False
     ) -> list[tuple[Placement, ...]]:
         """Places for the partitions of the table, if asked for, and of its indexes."""
-        on_demand, billing = self._settings.partitions_per_table, table.billing
-        provisioned_min = self._settings.partitions_per_provisioned_table
-        counts = [partition_count(billing, index.throughput, on_demand, provisioned_min) for index in indexes]
-        if with_table:
-            counts.insert(0, partition_count(billing, table.throughput, on_demand, provisioned_min))
+        owners = (None, *indexes) if with_table else indexes
+        counts = [initial_partitions(catalog.topology, self._settings, table, index) for index in owners]
         live, short = self._control.live(), self._control.view.short_of_space()
         nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
         return place_tables(catalog.topology, nodes, counts, self._settings.leaders)

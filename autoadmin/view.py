@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from trizone.cluster.topology import Partition
@@ -49,6 +49,8 @@ class NodeSeen:
     since: float = 0.0
     leads: Mapping[int, LeaderSeen] = field(default_factory=dict)
     replicas: Mapping[int, node_pb2.ReplicaReport] = field(default_factory=dict)
+    cpu_busy: float = 0.0
+    cpu_spare: float = 0.0
 
     @property
     def catalog_at(self) -> tuple[int, int]:
@@ -112,18 +114,19 @@ class View:
         node = report.node.node
         known = self.nodes.get(node)
         if report.unchanged:
-            return self if known is None else self._with(node, replace(known, at=now), report.heard_nodes, now)
+            return self if known is None else self._with(node, replace(known, at=now), report, now)
         if not report.partial:
             known = NodeSeen(report, now, since=now if known is None else known.since)
         elif known is None:
             return self  # a delta to a report that this view lacks
         seen = known.with_news(report, now)
-        return self._with(node, seen, report.heard_nodes, now)
+        return self._with(node, seen, report, now)
 
-    def _with(self, node: int, seen: NodeSeen, heard_nodes: Iterable[int], now: float) -> View:
+    def _with(self, node: int, seen: NodeSeen, report: node_pb2.Report, now: float) -> View:
+        seen = replace(seen, cpu_busy=report.cpu_busy, cpu_spare=report.cpu_spare)
         last = max(self.heard.values(), default=now)
         since = now if self.since is None or now - last > DEAF_SECONDS else self.since
-        heard = {**self.heard, **dict.fromkeys(heard_nodes, now), node: now}
+        heard = {**self.heard, **dict.fromkeys(report.heard_nodes, now), node: now}
         return View({**self.nodes, node: seen}, heard, since)
 
     def without(self, node: int) -> View:

@@ -45,6 +45,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Node/": _ASKING,
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),
+    "Admin/Split": frozenset({OPERATOR}),
     "Admin/ChangeRecord": _ASKING,
     "Admin/Usage": frozenset({STORAGE_NODE}),
     "Admin/": _CONTROL,

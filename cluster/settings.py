@@ -156,10 +156,24 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """The addresses of the other two members; `listen` may be included. Empty: this is the only member."""
     partitions_per_table: Count = 3
     """How many partitions a new on-demand table or index has. If you set it, it also sets
-    `partitions_per_provisioned_table`."""
+    `partitions_per_provisioned_table` and `partitions_per_throttled_table`."""
+    partitions_per_throttled_table: Count = 4
+    """The same while throttling is on. Four partitions serve the 4,000 writes and 12,000 reads of a new table."""
     partitions_per_provisioned_table: Annotated[int, Meta(ge=0)] = 0
     """The fewest partitions of a new provisioned table or index; its capacity may need more. With 0, a table of up to
     1,000 write and 3,000 read units has one partition, and a larger one at least three."""
+    partitions_per_table_max: Count = 128
+    """Load and throughput split a table or index into at most this many partitions. Size and requests go further."""
+    partition_bytes: Annotated[int, Meta(ge=1)] = 10 << 30
+    """A partition splits when its items reach this size."""
+    splits_at_once: Annotated[int, Meta(ge=0)] = 4
+    """How many automatic splits run at once, in the whole cluster. 0: partitions split only on request."""
+    split_interval: Seconds = 60.0
+    """How long a partition must be hot before it splits, and the pause after a failed split."""
+    split_cpu_busy: Annotated[float, Meta(gt=0, le=1)] = 0.8
+    """The share of one core from which a storage node is short of CPU, so that its hottest partition may split."""
+    warm_throughput_delay: Annotated[float, Meta(ge=0)] = 1_800.0
+    """How long after a new peak a throttled on-demand table's warm throughput rises to twice that peak."""
     leaders: Literal["spread", "gathered"] = "spread"
     """Whether leaders are spread evenly over the nodes or gathered on one."""
     replace_after: Annotated[float, Meta(ge=3)] = 300.0

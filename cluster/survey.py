@@ -76,7 +76,9 @@ def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogU
 
 
 def _member_only(reply: admin_pb2.StatusReply) -> bytes:
-    return admin_pb2.StatusReply(routers=reply.routers, pid=reply.pid, member=reply.member).SerializeToString()
+    return admin_pb2.StatusReply(
+        routers=reply.routers, pid=reply.pid, member=reply.member, loads=reply.loads
+    ).SerializeToString()
 
 
 async def _call_all(transport: Transport, addresses: Collection[str], method: str, message: bytes) -> dict[str, bytes]:

@@ -16,6 +16,7 @@ from trizone.errors import CommandError
 from trizone.fault_commands import add_fault_commands
 from trizone.node_commands import add_node_commands
 from trizone.parent import die_with_parent
+from trizone.partition_commands import add_partition_commands
 from trizone.region_commands import add_region_commands
 from trizone.request_commands import add_request_commands
 from trizone.status_commands import add_status_commands
@@ -37,6 +38,7 @@ def parser() -> argparse.ArgumentParser:
     add_status_commands(commands)
     add_table_commands(commands)
     add_throttling_command(commands)
+    add_partition_commands(commands)
     add_request_commands(commands)
     add_fault_commands(commands)
     add_commands(commands)

@@ -65,6 +65,6 @@ async def connect_admin(settings: RouterSettings) -> AsyncIterator[AdminConnecti
     try:
         yield AdminConnection(AdminClient(transport, settings.auto_admins), settings.cluster_id)
     except ApiError as error:
-        raise CommandError(f"{error.message.rstrip('.')}.", code=1) from None
+        raise CommandError(error.message + ("" if error.message.endswith((".", "?")) else "."), code=1) from None
     finally:
         await transport.close()

@@ -24,7 +24,7 @@ def plan_balance(situation: Situation, budget: Budget) -> Iterator[AddReplica]:
 
     Balancing pauses during repairs, because they change the loads.
     """
-    if budget.planned or any(partition.change in URGENCY for partition in situation.active):
+    if budget.planned or any(partition.change in URGENCY for partition in situation.in_use):
         return
     zones: dict[str, list[int]] = {}
     for node in situation.topology.nodes.values():
@@ -39,11 +39,12 @@ def plan_balance(situation: Situation, budget: Budget) -> Iterator[AddReplica]:
 
 
 def _is_movable(situation: Situation, partition: Partition) -> bool:
-    """Whether the partition is healthy: all replicas vote, in separate zones, on live nodes."""
+    """Whether the partition is healthy and not splitting: all replicas vote, in separate zones, on live nodes."""
     leader = situation.settled_leader(partition)
     return (
         leader is not None
         and not partition.leaving
+        and partition.split is None
         and {place.replica for place in partition.replicas} == set(leader.voters)
         and all(situation.is_usable(place) for place in partition.replicas)
         and len({place.zone for place in partition.replicas}) == len(partition.replicas)

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from trizone.autoadmin.actions import PreferLeader
 from trizone.autoadmin.plans.balance import differs
 from trizone.autoadmin.plans.situation import Situation
-from trizone.cluster.topology import Partition, ReplicaPlace
+from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace
 
 MOVES_AT_ONCE = 16
 """Maximum number of concurrent leader moves in the cluster."""
@@ -33,10 +33,10 @@ def plan_leaders(situation: Situation) -> Iterator[PreferLeader]:
 def _gathered(situation: Situation) -> Iterator[PreferLeader]:
     out = situation.health.lost | situation.health.draining | situation.short_of_space
     nodes = [node for node in situation.topology.nodes.values() if node.id not in out]
-    hints = Counter(place.node for partition in situation.active if (place := _hint(partition)) is not None)
+    hints = Counter(place.node for partition in situation.in_use if (place := _hint(partition)) is not None)
     nodes.sort(key=lambda node: (-hints[node.id], node.name, node.id))
     rank = {node.id: number for number, node in enumerate(nodes)}
-    for partition in situation.active:
+    for partition in situation.in_use:
         able = [place for place in partition.wanted_voters if not place.log_only and place.node in rank]
         if able and not _awaits_hand_over(situation, partition):
             first = min(able, key=lambda place: rank[place.node])
@@ -47,6 +47,11 @@ def _gathered(situation: Situation) -> Iterator[PreferLeader]:
 def _awaits_hand_over(situation: Situation, partition: Partition) -> bool:
     leader = situation.leaders.get(partition.id)
     return leader is not None and leader.node in situation.short_of_space
+
+
+def _weight(partition: Partition) -> int:
+    """A sealed partition's leader has next to no work."""
+    return int(partition.state is PartitionState.ACTIVE)
 
 
 def _hint(partition: Partition) -> ReplicaPlace | None:
@@ -64,17 +69,17 @@ class _Spread:
 
     def steps(self) -> list[PreferLeader]:
         steps, homeless = [], []
-        for partition in self._situation.active:
+        for partition in self._situation.in_use:
             hint, leader = _hint(partition), self._leader(partition)
             if hint is not None and self._may_lead(partition, hint):
-                self._counts[hint.node] += 1
-                if leader == hint:
-                    self._at[partition.id] = hint.node
-                elif leader is not None:
+                self._counts[hint.node] += _weight(partition)
+                if leader not in (hint, None):
                     self._moving += 1
+                elif leader is not None and _weight(partition) and partition.split is None:
+                    self._at[partition.id] = hint.node
             elif leader is not None and self._may_lead(partition, leader):
                 steps.append(PreferLeader(partition.id, leader.replica))
-                self._counts[leader.node] += 1
+                self._counts[leader.node] += _weight(partition)
             elif leader is not None and not _awaits_hand_over(self._situation, partition):
                 homeless.append(partition)
         return [*steps, *self._housed(homeless), *self._levelled()]
@@ -104,7 +109,7 @@ class _Spread:
             able = self._able(partition)
             if able and self._moving < MOVES_AT_ONCE:
                 place = min(able, key=lambda place: (self._counts[place.node], self._name(place.node), place.node))
-                self._counts[place.node] += 1
+                self._counts[place.node] += _weight(partition)
                 self._moving += 1
                 yield PreferLeader(partition.id, place.replica)
 

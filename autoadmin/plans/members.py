@@ -35,7 +35,7 @@ class Budget:
     @classmethod
     def of(cls, situation: Situation) -> Budget:
         """The configured limits minus the changes in progress."""
-        under_way = [partition for partition in situation.active if situation.is_under_way(partition)]
+        under_way = [partition for partition in situation.in_use if situation.is_under_way(partition)]
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
         allowed = situation.rules.rebuilds_at_once
         rebuilds = allowed - (len(under_way) - stand_ins)
@@ -75,7 +75,7 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
     """The next steps of changes under way, then new changes, the most urgent first."""
     idle: list[tuple[Partition, LeaderSeen]] = []
     standing_in: list[tuple[Partition, LeaderSeen]] = []
-    for partition in situation.active:
+    for partition in situation.in_use:
         leader = situation.settled_leader(partition)
         if leader is None or not _knows(partition, leader.voters):
             continue

@@ -16,7 +16,7 @@ from trizone.cluster.topology import Partition, PartitionState, Topology
 
 def plan_orders(situation: Situation, seen: View) -> Iterator[Step]:
     """The steps that follow from reports alone."""
-    for partition in situation.active:
+    for partition in situation.in_use:
         leader = situation.settled_leader(partition)
         if leader is None or leader.version < partition.membership_version:
             continue
@@ -41,11 +41,11 @@ def _is_behind(partition: Partition) -> bool:
 
 
 def carried_out(topology: Topology, seen: View) -> frozenset[int]:
-    """Replicas of active partitions whose drop order is complete: their node dropped them or was removed."""
+    """Replicas of partitions in use whose drop order is complete: their node dropped them or was removed."""
     return frozenset(
         order.replica
         for partition in topology.partitions.values()
-        if partition.state is PartitionState.ACTIVE
+        if partition.state is not PartitionState.DROPPED
         for order in partition.dropping
         if order.node not in topology.nodes
         or (order.node in seen.nodes and order.replica in seen.nodes[order.node].dropped)

@@ -42,10 +42,15 @@ class Situation:
         return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen.leaders(), seen)
 
     @cached_property
+    def in_use(self) -> tuple[Partition, ...]:
+        """Active and sealed partitions, in order of id. Both are repaired and drained."""
+        partitions = (self.topology.partitions[each] for each in sorted(self.topology.partitions))
+        return tuple(partition for partition in partitions if partition.state is not PartitionState.DROPPED)
+
+    @cached_property
     def active(self) -> tuple[Partition, ...]:
-        """Partitions in use, in order of id."""
-        partitions = self.topology.partitions
-        return tuple(partitions[id] for id in sorted(partitions) if partitions[id].state is PartitionState.ACTIVE)  # noqa: A001
+        """The partitions that own keys. Only they count for balance."""
+        return tuple(partition for partition in self.in_use if partition.state is PartitionState.ACTIVE)
 
     @cached_property
     def loads(self) -> Counter[int]:

@@ -126,6 +126,20 @@ class RecordReply(_message.Message):
     in_doubt: bool
     def __init__(self, record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ...) -> None: ...
 
+class SplitRequest(_message.Message):
+    __slots__ = ("cluster_id", "job", "table", "partition", "cut")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    CUT_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    job: str
+    table: int
+    partition: int
+    cut: bytes
+    def __init__(self, cluster_id: _Optional[str] = ..., job: _Optional[str] = ..., table: _Optional[int] = ..., partition: _Optional[int] = ..., cut: _Optional[bytes] = ...) -> None: ...
+
 class NodeRequest(_message.Message):
     __slots__ = ("cluster_id", "node", "change")
     class Change(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
@@ -187,18 +201,32 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads")
     CATALOG_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     ROUTERS_FIELD_NUMBER: _ClassVar[int]
     PID_FIELD_NUMBER: _ClassVar[int]
     MEMBER_FIELD_NUMBER: _ClassVar[int]
+    LOADS_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
     routers: _containers.RepeatedCompositeFieldContainer[_common_pb2.RouterRecord]
     pid: int
     member: MemberRecord
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ...) -> None: ...
+    loads: _containers.RepeatedCompositeFieldContainer[PartitionLoad]
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ...) -> None: ...
+
+class PartitionLoad(_message.Message):
+    __slots__ = ("partition", "read", "write", "unsplittable")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    UNSPLITTABLE_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    read: float
+    write: float
+    unsplittable: str
+    def __init__(self, partition: _Optional[int] = ..., read: _Optional[float] = ..., write: _Optional[float] = ..., unsplittable: _Optional[str] = ...) -> None: ...
 
 class MemberRecord(_message.Message):
     __slots__ = ("replica", "role", "epoch", "leader", "voters", "position", "applied", "serving")

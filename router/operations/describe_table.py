@@ -20,6 +20,7 @@ from trizone.router.plan import Call, Plan, Work
 from trizone.router.tables.index_description import Counts
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.warm_throughput import show_warming
 
 STATISTICS_SECONDS = 1.0
 """The timeout for a partition's leader, and then for any replica. Stale counts are better than a hanging request."""
@@ -43,6 +44,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             local_indexes=local_indexes,
             global_indexes=await index_counts(table, context),
         )
+        show_warming(description, table, context.catalog.topology)
         return orjson.dumps({"Table": description})
 
     return Work(run)

@@ -24,7 +24,7 @@ from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table
 from trizone.router.tables.update_rules import check_changes
-from trizone.router.tables.warm_throughput import with_warmth
+from trizone.router.tables.warm_throughput import show_warming, with_warmth
 
 CLASS_CHANGES_WINDOW_S = 30 * 86_400
 NOT_SUPPORTED = (
@@ -52,6 +52,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         description = describe(
             being_updated(before[0], changed, body), context.region, context.account_id, context.clock.wall()
         )
+        show_warming(description, changed, context.catalog.topology)
         return orjson.dumps({"TableDescription": description})
 
     return Work(run)

@@ -106,11 +106,6 @@ def warm_units(table: Table) -> tuple[int, int]:
     return parts.warm_units(table.billing, table.throughput, table.warm_read, table.warm_write)
 
 
-def decreases_today(table: Table, now: float) -> int:
-    """How often the provisioned throughput was lowered on this day (UTC)."""
-    return parts.decreases_today(table.throughput, now)
-
-
 def _billing(table: Table) -> dict[str, Any]:
     """Tables that were never on demand have no summary, as on DynamoDB."""
     if table.billing == "PROVISIONED" and not table.on_demand_since:

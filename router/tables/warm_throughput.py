@@ -6,10 +6,12 @@ Rules and texts: DDB-TABLE-039, 061, 128, 134 and 155. Checks raise ValidationEx
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import msgspec
 
+from trizone.cluster.splits import partitions_missing
+from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables.index_description import index_warm_units
@@ -48,6 +50,15 @@ def _too_low(wanted: Mapping[str, int], table: Table, index: Index | None) -> li
     units = warm_units(table) if index is None else index_warm_units(table, index)
     floors = zip(_CAPACITY, units, strict=True)
     return [(member, place) for member, floor in floors if wanted.get(member, floor) < floor]
+
+
+def show_warming(description: dict[str, Any], table: Table, topology: Topology) -> None:
+    """Set the WarmThroughput in a table's description to UPDATING where partitions still have to split for it."""
+    indexes = {each["IndexName"]: each for each in description.get("GlobalSecondaryIndexes", ())}
+    for index in (None, *table.global_indexes):
+        shown = indexes.get(index.name, {}) if index else description
+        if "WarmThroughput" in shown and partitions_missing(topology, table, index):
+            shown["WarmThroughput"]["Status"] = "UPDATING"
 
 
 def with_warmth(before: Table, after: Table) -> Table:

@@ -367,6 +367,8 @@ def test_the_model_is_what_this_botocore_says() -> None:
     if json.loads(content)["botocore"] != botocore.__version__:
         pytest.skip("model.json is of another version of botocore")
     assert content == generator["render"](generator["generate"]())
+    scaling = generator["generate"](generator["SCALING_SERVICES"])
+    assert generator["SCALING_FILE"].read_text() == generator["render"](scaling)
 
 
 def test_the_model_has_every_operation() -> None:

@@ -1,0 +1,1 @@
+"""Decides when partitions split, orders the splits and records their results."""
