@@ -86,10 +86,12 @@ def adopted(copy: Topology) -> CatalogChange:
     partitions = copy.partitions.values()
     replicas = [place.replica for partition in partitions for place in partition.replicas]
     replicas += [order.replica for partition in partitions for order in partition.dropping]
+    reserved = [partition.split.left for partition in partitions if partition.split is not None]
+    highest = max((*copy.partitions, *replicas, *reserved), default=0)  # a split takes both kinds from one sequence
     counters = Counters(
         max((*copy.tables, *copy.tombstones), default=0) + ADOPTED_ID_GAP,
-        max(copy.partitions, default=0) + ADOPTED_ID_GAP,
-        max(replicas, default=0) + ADOPTED_ID_GAP,
+        highest + ADOPTED_ID_GAP,
+        highest + ADOPTED_ID_GAP,
     )
     return CatalogChange(replace(copy.full(), epoch=copy.epoch + 1, version=version), counters)
 

@@ -69,7 +69,8 @@ def _index_job(job_id: str, job: Job, topology: Topology, view: View, now: float
         elif index.table in report.filled_indexes or index.status != "CREATING":
             parts[name] = PartProgress(report.items, report.items, finished=True)
         else:
-            parts[name] = PartProgress(_items_filled(job_id, partition, report), report.items)
+            done = max(_items_filled(job_id, partition, report), job.parts.get(name, PartProgress()).done)
+            parts[name] = PartProgress(min(done, report.items), report.items)
     job = replace(job, parts=parts)
     return job if index.status == "CREATING" else job.ended_as("COMPLETED", now)
 

@@ -45,7 +45,7 @@ def _table_units(here: Table, told: Table) -> Throughput:
 
 def _units(here: Table, told: Table, index: str, own: Throughput, other: Throughput) -> Throughput:
     """Units that auto scaling manages in either region stay local."""
-    dimensions = [target.dimension for target in told.scaling if target.dimension.index == index]
+    dimensions = [target.dimension for target in (*here.scaling, *told.scaling) if target.dimension.index == index]
     scaled = {each.direction for each in dimensions if each.region in ("", here.region, told.region)}
     if not scaled or here.billing != told.billing:
         return other

@@ -7,11 +7,14 @@ from typing import Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import split_to_wire
+from trizone.cluster.jobs import index_job_id
 from trizone.cluster.wire import node_pb2
+from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.lease import NEVER
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.state.change_readers import INDEX
 
 SCAN_ALWAYS_MAX = 128
 """With at most this many replicas, every report scans all of them."""
@@ -43,6 +46,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
         size=applied.size,
         serving=hosted.serving,
         filled_indexes=sorted(filled),
+        jobs=_backfills(hosted) if hosted.serving else (),
         membership_version=membership.version,
         voters=membership.voters,
         old_voters=membership.old_voters,
@@ -61,6 +65,14 @@ def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
     for each in seal.founders:
         report.members.add(node=each.node, left=each.children[0], right=each.children[1], log_only=each.log_only)
     return report
+
+
+def _backfills(hosted: HostedReplica) -> list[node_pb2.JobProgress]:
+    return [
+        node_pb2.JobProgress(job=index_job_id(int(reader.id)), checkpoint=reader.fill.through[:HASH_SIZE])
+        for reader in hosted.partition.readers.all
+        if reader.kind == INDEX and reader.fill is not None and not reader.fill.done
+    ]
 
 
 def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object, ...]:

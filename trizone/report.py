@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from trizone.cluster.splits import INTERNAL_NAME
 from trizone.terminal import GREEN, RED, YELLOW, Styled, print_table
 
 if TYPE_CHECKING:
@@ -20,13 +21,13 @@ COLOURS = {
 }
 WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
-INTERNAL = "(internal)"
 
 
 def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     """Print one line for each process and each table or, with `details`, each partition."""
     if as_json:
-        print_json({name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")})
+        content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
+        print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
         return
     print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
     print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
@@ -39,10 +40,35 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         print("no tables yet" if status.has_catalog else "The tables are unknown: no process has sent the catalog.")
     elif details:
         columns = ("table", "partition", "from hash", "epoch", "leader", "state", "replicas (position/applied)")
-        print_table(columns, (_partition(partition, status) for partition in status.partitions))
+        every = (*status.partitions, *status.sealed_partitions)
+        print_table(columns, (_partition(partition, status) for partition in every))
+        print()
+        print_table(
+            ("partition", "range", "items", "bytes", "reads/s", "writes/s", "parent", "children"), map(_contents, every)
+        )
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
+    _show_hot(status)
+
+
+def _show_hot(status: Status) -> None:
+    hot = [partition for partition in status.partitions if partition.unsplittable]
+    for each in hot:
+        print(f"Partition {each.partition} of {each.table} is hot and does not split: {each.unsplittable}.")
+    if hot:
+        print("trizone table hot NAME shows a table's hottest keys.")
+
+
+def _contents(each: PartitionStatus) -> Sequence[object]:
+    """A plus marks a bound inside an item collection."""
+    low, high = (
+        hash_[:HASH_DIGITS] + ("+" if len(key or "") > len(hash_) else "")
+        for hash_, key in zip(each.range, each.keys, strict=True)
+    )
+    children = "splitting" if each.splitting else ", ".join(map(str, each.children))
+    load = each.read_units, each.write_units
+    return each.partition, f"{low}..{high}", each.items, each.size_bytes, *load, each.parent, children
 
 
 def print_json(content: object) -> None:
@@ -73,14 +99,15 @@ def _health(partition: PartitionStatus, status: Status) -> str:
 
 
 def _table_health(status: Status) -> Iterator[Sequence[object]]:
-    """One row for each table, with the partitions of its global indexes counted in."""
+    """One row for each table, with the partitions of its global indexes counted in. Sealed ones affect the state."""
     tables = defaultdict(list)
-    for partition in status.partitions:
+    for partition in (*status.partitions, *status.sealed_partitions):
         tables[partition.base_table].append(partition)
     for name, partitions in tables.items():
         worst = min((_health(partition, status) for partition in partitions), key=WORST_FIRST.index)
-        led = sum(partition.leader is not None for partition in partitions)
-        yield name or INTERNAL, _state(worst), len(partitions), led, _note(partitions, status)
+        active = [partition for partition in partitions if not partition.children]
+        led = sum(partition.leader is not None for partition in active)
+        yield name or INTERNAL_NAME, _state(worst), len(active), led, _note(partitions, status)
 
 
 def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
@@ -100,7 +127,7 @@ def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
 
 def _partition(partition: PartitionStatus, status: Status) -> Sequence[object]:
     return (
-        partition.table or INTERNAL,
+        partition.table or INTERNAL_NAME,
         partition.partition,
         partition.range[0][:HASH_DIGITS],
         partition.epoch,

@@ -12,7 +12,7 @@ from trizone.errors import CommandError
 from trizone.target import Endpoint, add_target, locate
 
 if TYPE_CHECKING:
-    from trizone.status_model import Status
+    from trizone.status_model import PartitionStatus, Status
 
 
 def add_status_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -62,10 +62,13 @@ def _status(arguments: argparse.Namespace) -> int:
 
 
 def _of_table(statuses: list[Status], name: str) -> list[Status]:
+    def own(partitions: tuple[PartitionStatus, ...]) -> tuple[PartitionStatus, ...]:
+        return tuple(each for each in partitions if name in (each.table, each.base_table))
+
     found = [
-        replace(status, partitions=partitions)
+        replace(status, partitions=partitions, sealed_partitions=own(status.sealed_partitions))
         for status in statuses
-        if (partitions := tuple(each for each in status.partitions if name in (each.table, each.base_table)))
+        if (partitions := own(status.partitions))
     ]
     if not found:
         meant = closest(name, {table.name for status in statuses for table in status.tables})

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from trizone.cluster.convert import record_from_wire
+from trizone.cluster.convert import partition_from_wire, record_from_wire
 from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.records import merge_records
 from trizone.cluster.survey import Survey
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.data_directory import ProcessRecord
+from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
 
 REPLICAS = 3
@@ -36,6 +37,9 @@ class PartitionStatus:
 
     `state` is ok, rebuilding (its membership is changing) or degraded (a full replica's node does not respond, there
     are too few replicas, or two share a zone).
+
+    `keys` are its row keys in hexadecimal: the lowest, and the first above it, or None at the table's end. The units
+    are per second, and None while auto-admin has no leader. `unsplittable` says why a hot partition does not split.
     """
 
     table: str
@@ -45,6 +49,15 @@ class PartitionStatus:
     leader: str | None
     replicas: tuple[ReplicaStatus, ...]
     state: str = "ok"
+    keys: tuple[str, str | None] = ("", None)
+    items: int | None = None
+    size_bytes: int | None = None
+    read_units: float | None = None
+    write_units: float | None = None
+    parent: int | None = None
+    children: tuple[int, ...] = ()
+    splitting: bool = False
+    unsplittable: str = ""
 
     @property
     def base_table(self) -> str:
@@ -91,6 +104,7 @@ class Status:
     """Addresses of the auto-admins and storage nodes that did not answer."""
     survivors: Mapping[int, tuple[str, ...]] = field(default_factory=dict)
     """For each partition that has lost its majority, the nodes that answer and hold its items."""
+    sealed_partitions: tuple[PartitionStatus, ...] = ()
     jobs: Mapping[str, Job] = field(default_factory=dict)
 
 
@@ -108,7 +122,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     return Status(
         endpoint=endpoint,
         processes=processes,
-        partitions=partitions(catalog, reports.values()),
+        partitions=_with_loads(partitions(catalog, reports.values()), members.values()),
+        sealed_partitions=partitions(catalog, reports.values(), common_pb2.PartitionRecord.SEALED),
         auto_admins=tuple(_auto_admin(process.name, members[process.address].member) for process in admins),
         region=survey.region,
         has_catalog=bool(catalog.nodes),
@@ -116,6 +131,20 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         silent=frozenset(process.address for process in silent),
         survivors=dict(_survivors(catalog, replicas)),
         jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
+    )
+
+
+def _with_loads(
+    found: tuple[PartitionStatus, ...], members: Iterable[admin_pb2.StatusReply]
+) -> tuple[PartitionStatus, ...]:
+    leader = next((reply for reply in members if reply.member.serving), None)
+    if leader is None:
+        return found
+    loads = defaultdict(admin_pb2.PartitionLoad, {load.partition: load for load in leader.loads})
+    pairs = ((partition, loads[partition.partition]) for partition in found)
+    return tuple(
+        replace(each, read_units=round(load.read, 1), write_units=round(load.write, 1), unsplittable=load.unsplittable)
+        for each, load in pairs
     )
 
 
@@ -175,7 +204,7 @@ def _survivors(
 ) -> Iterator[tuple[int, tuple[str, ...]]]:
     """The replicas' own membership says who votes: the catalog also lists replicas that have not joined yet."""
     names = {node.node: node.name for node in catalog.nodes}
-    for record in _active(catalog):
+    for record in (each for each in catalog.partitions if each.state != common_pb2.PartitionRecord.DROPPED):
         answering = {place.node: replicas[place.replica] for place in record.replicas if place.replica in replicas}
         newest = max(answering.values(), key=lambda each: each.membership_version, default=node_pb2.ReplicaReport())
         groups = (newest.voters or [place.replica for place in record.replicas], newest.old_voters)
@@ -184,14 +213,22 @@ def _survivors(
             yield record.partition, tuple(holders)
 
 
-def partitions(catalog: common_pb2.CatalogUpdate, reports: Iterable[node_pb2.Report]) -> tuple[PartitionStatus, ...]:
+def partitions(
+    catalog: common_pb2.CatalogUpdate,
+    reports: Iterable[node_pb2.Report],
+    state: int = common_pb2.PartitionRecord.ACTIVE,
+) -> tuple[PartitionStatus, ...]:
     """Partitions by table and range: places from the catalog, roles and positions from the nodes' own reports."""
     reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
     names = {record.table: record.name for record in catalog.tables}
     tables = {record.table: _shown_name(record, names) for record in catalog.tables}
     nodes = {record.node: record for record in catalog.nodes}
-    found = [_partition(record, tables.get(record.table, ""), nodes, reported) for record in _active(catalog)]
-    return tuple(sorted(found, key=lambda partition: (partition.table, partition.range)))
+    found = [
+        _partition(record, tables.get(record.table, ""), nodes, reported)
+        for record in catalog.partitions
+        if record.state == state
+    ]
+    return tuple(sorted(found, key=lambda partition: (partition.table, partition.keys[0], partition.partition)))
 
 
 def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:
@@ -219,6 +256,10 @@ def _partition(
             leader, epoch = None, replica.epoch
         if replica.epoch == epoch and replica.role == "leader":
             leader = name
+    partition = partition_from_wire(record)
+    answering = filter(None, (reported.get(place.node, {}).get(place.replica) for place in record.replicas))
+    newest = max(filter(_has_items, answering), key=lambda each: each.applied, default=None)
+    counts = None if partition.children else newest
     return PartitionStatus(
         table,
         record.partition,
@@ -227,6 +268,12 @@ def _partition(
         leader,
         tuple(replicas),
         _state(record, reported),
+        keys=(partition.low.hex(), None if partition.high == AFTER_ALL_KEYS else partition.high.hex()),
+        items=counts.items if counts else None,
+        size_bytes=counts.size if counts else None,
+        parent=partition.parent or None,
+        children=partition.children,
+        splitting=partition.split is not None,
     )
 
 

@@ -11,7 +11,7 @@ from trizone.autoadmin.record_changes import with_records
 from trizone.autoadmin.view import View
 from trizone.cluster.features import Feature
 from trizone.cluster.jobs import JOBS, Job
-from trizone.cluster.key_range import Split
+from trizone.cluster.key_range import SPLIT_IDS, Split
 from trizone.cluster.splits import SPLIT_JOB, SplitCause, SplitDetail, shown_name
 from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import admin_pb2
@@ -32,16 +32,18 @@ def with_split_orders(catalog: Catalog, wanted: Sequence[WantedSplit], now: floa
     """The change that orders these splits of different partitions. `now` is wall-clock time."""
     if not wanted:
         return None
-    topology, left = catalog.topology, catalog.counters.partition
+    topology, left = catalog.topology, max(catalog.counters.partition, catalog.counters.replica)
     parents, jobs = [], {}
     for partition, cause, cut, job_id in wanted:
         parents.append(replace(partition, split=Split(cut, left, left + 1), version=topology.version + 1))
         subject = f"{shown_name(topology, topology.tables[partition.table].table)}, partition {partition.id} ({cause})"
         job = Job(SPLIT_JOB, partition.table, subject, now)
         jobs[job_id or f"{SPLIT_JOB}-{left}"] = job.with_details(SplitDetail(cause, partition.id, left, left + 1))
-        left += 2
+        left += SPLIT_IDS
     update = next_change(catalog, partitions=tuple(parents)).update
-    return with_records(catalog, JOBS, jobs, CatalogChange(update, replace(catalog.counters, partition=left)))
+    return with_records(
+        catalog, JOBS, jobs, CatalogChange(update, replace(catalog.counters, partition=left, replica=left))
+    )
 
 
 def with_requested_split(

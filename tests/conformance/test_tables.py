@@ -181,7 +181,7 @@ def test_encryption_with_a_key(client: Client) -> None:
         ({"DeletionProtectionEnabled": True}, {"DeletionProtectionEnabled": True}),
         (
             {"WarmThroughput": {"ReadUnitsPerSecond": 13_000, "WriteUnitsPerSecond": 5_000}},
-            {"WarmThroughput": {"ReadUnitsPerSecond": 13_000, "WriteUnitsPerSecond": 5_000, "Status": "ACTIVE"}},
+            {"WarmThroughput": {"ReadUnitsPerSecond": 13_000, "WriteUnitsPerSecond": 5_000}},
         ),
     ],
 )

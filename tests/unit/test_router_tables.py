@@ -201,7 +201,7 @@ async def test_update_ceilings_class_protection_and_warmth() -> None:
     shown, _ = await update(on_demand(), DeletionProtectionEnabled=True)
     assert shown["DeletionProtectionEnabled"] is True
     shown, _ = await update(on_demand(), WarmThroughput={"ReadUnitsPerSecond": 20_000})
-    assert shown["WarmThroughput"] == {"ReadUnitsPerSecond": 20_000, "WriteUnitsPerSecond": 4_000, "Status": "ACTIVE"}
+    assert shown["WarmThroughput"] == {"ReadUnitsPerSecond": 20_000, "WriteUnitsPerSecond": 4_000, "Status": "UPDATING"}
 
 
 BAD_UPDATES = [

@@ -108,6 +108,20 @@ CONTROL = Board(
                         Query("max(trizone_autoadmin_tables_creating)", "tables being created"),
                     ),
                 ),
+                Panel(
+                    "Splits by cause",
+                    "Completed since the cluster was created.",
+                    (Query("max by (cause) (trizone_autoadmin_splits_total)", "{{cause}}"),),
+                ),
+                Panel(
+                    "Partitions in a split",
+                    "trizone status says why a hot partition does not split.",
+                    (
+                        Query("max(trizone_autoadmin_partitions_splitting)", "splitting"),
+                        Query("max(trizone_autoadmin_partitions_sealed)", "sealed"),
+                        Query("max(trizone_autoadmin_partitions_unsplittable)", "hot, cannot split"),
+                    ),
+                ),
             ),
         ),
     ),
