@@ -7,6 +7,9 @@ import asyncio
 from trizone.autoadmin.executor import Control
 from trizone.cluster.transport import Stream, TransportError
 
+CONFIRM_S = 10.0
+"""An empty delta is sent after this long without a change, so that a receiver notices a missed one."""
+
 
 class Follower:
     """Pushes to one stream. Changes that occur during a send are merged into the next message."""
@@ -35,8 +38,15 @@ class Follower:
                     self._owed, self._at = False, self._control.topology.at
                     await self._stream.send(message)
                 else:
-                    await self._wake.wait()
+                    await self._wait()
         except TransportError:
             self._stream.close()
         finally:
             self._control.forget(self._wake.set)
+
+    async def _wait(self) -> None:
+        try:
+            async with asyncio.timeout(CONFIRM_S):
+                await self._wake.wait()
+        except TimeoutError:
+            self._owed = True

@@ -257,6 +257,8 @@ class AutoAdmin:
         first = node_pb2.Report.FromString(message)
         if self._is_stranger(first.cluster_id, f"storage node {first.node.name} at {first.node.address}"):
             return
+        if first.unchanged or first.partial:
+            return  # the full report was lost; the next session sends it again
         node = first.node.node
         if node in self._control.topology.former_nodes:
             await self._tell_removed(first, stream)

@@ -14,7 +14,7 @@ from tests.unit.autoadmin_samples import CLUSTER, nodes, sample_table
 from trizone.autoadmin.adoption import WAIT_SECONDS
 from trizone.autoadmin.state import MemoryState
 from trizone.cluster.topology import Topology
-from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 
 @pytest.fixture
@@ -205,3 +205,21 @@ async def test_no_table_is_changed_and_a_missing_node_is_awaited_before_a_copy_i
     await missing.connect()
     await missing.view.until(_led_by)
     assert described(await world.call("CreateTable", "more", sample_table("more"))).status == "ACTIVE"
+
+
+async def test_a_session_that_lost_its_full_report_changes_no_address(world: World) -> None:
+    before = world.admin.topology
+    stream = await world.client.open_stream(world.admin.address, "Node/Session")
+    report = node_pb2.Report(cluster_id=before.cluster_id, unchanged=True, supported_level=before.required_level)
+    report.node.node = world.nodes[0].place.id
+    await stream.send(report.SerializeToString())
+    assert await stream.receive() is None
+    assert world.admin.topology is before
+
+
+async def test_a_quiet_watch_repeats_its_version(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("trizone.autoadmin.follower.CONFIRM_S", 0.01)
+    stream, watched = await world.watch()
+    for _ in range(2):
+        await watched.take(await asyncio.wait_for(stream.receive(), 20))
+    assert watched.updates[1].from_version == watched.updates[1].version == world.admin.topology.version
