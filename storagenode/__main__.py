@@ -13,6 +13,7 @@ import msgspec
 from trizone.cluster.access import STORAGE_NODE
 from trizone.cluster.advertise import advertised, beside
 from trizone.cluster.clock import SystemClock
+from trizone.cluster.cpu import CpuMeter
 from trizone.cluster.executor import ThreadExecutor
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.grpc_security import security_of
@@ -52,7 +53,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     log_executor, executor = ThreadExecutor("log"), ThreadExecutor("work", WORKER_THREADS)
     stores = LmdbStores(disk, f"{settings.data}/partitions", f"{settings.data}/trash", clock.wall)
     faults = FaultAgent(settings, transport)
-    node = StorageNode(settings, Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor))
+    seams = Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor, CpuMeter(clock))
+    node = StorageNode(settings, seams)
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))
     broken: list[BaseExceptionGroup[BaseException]] = []

@@ -18,6 +18,7 @@ from typing import Any
 from trizone.cluster import convert
 from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.clock import Clock
+from trizone.cluster.cpu import CpuUse
 from trizone.cluster.disk import Disk
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.random_source import RandomSource
@@ -101,6 +102,7 @@ class Seams:
     random: RandomSource
     log_executor: BlockingExecutor
     executor: BlockingExecutor
+    cpu: Callable[[], CpuUse] = CpuUse
 
 
 class _Stopped(Exception):  # noqa: N818
@@ -201,7 +203,7 @@ class StorageNode:
         self.flusher = Flusher(self.log, seams.log_executor, self.clock, self.sleep)
         self.peers = Peers(self, self.identity, self.timing, random)
         self.elections = ElectionTimers(self, self.peers, self.timing)
-        self.reports = Reports(self)
+        self.reports = Reports(self, seams.cpu)
         self.session = AdminSession(self, self.reports, self.transport, settings.auto_admins, settings.report_interval)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
         folder.open()

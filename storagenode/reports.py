@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import node_to_wire
+from trizone.cluster.cpu import CpuUse
 from trizone.cluster.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.storagenode.followers.propagation import Propagation
@@ -84,7 +85,8 @@ class ReportHost(Protocol):
 class Reports:
     """Makes a node's reports."""
 
-    def __init__(self, host: ReportHost) -> None:
+    def __init__(self, host: ReportHost, cpu: Callable[[], CpuUse] = CpuUse) -> None:
+        self._cpu = cpu
         self.replicas = ReplicaReports(host)
         self._host = host
         self._drops: list[tuple[int, int]] = []
@@ -92,7 +94,7 @@ class Reports:
 
     def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
         """The node's current state. With `news`, it includes only the replicas that changed."""
-        host = self._host
+        host, cpu = self._host, self._cpu()
         return node_pb2.Report(
             cluster_id=host.identity.cluster_id,
             node=node_to_wire(host.place()),
@@ -108,6 +110,8 @@ class Reports:
             gone=() if news is None else news.gone,
             dropped_replicas=self._dropped(),
             heard_nodes=self._heard(),
+            cpu_busy=cpu.busy,
+            cpu_spare=cpu.spare,
         )
 
     def state(self) -> NodeState:
@@ -118,11 +122,16 @@ class Reports:
 
     def sign_of_life(self) -> node_pb2.Report:
         """A report that nothing has changed since the last one."""
-        identity = self._host.identity
+        identity, cpu = self._host.identity, self._cpu()
         record = common_pb2.NodeRecord(node=identity.node)
         return node_pb2.Report(
-            cluster_id=identity.cluster_id, node=record, heard_nodes=self._heard(), unchanged=True
-        )  # fmt: skip
+            cluster_id=identity.cluster_id,
+            node=record,
+            heard_nodes=self._heard(),
+            cpu_busy=cpu.busy,
+            cpu_spare=cpu.spare,
+            unchanged=True,
+        )
 
     def _dropped(self) -> list[int]:
         """Replicas that this node was ordered to drop and that are not here, or not any more."""

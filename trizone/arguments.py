@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Callable
 from typing import Any, NoReturn
@@ -50,6 +51,15 @@ def number_between(low: int, high: int) -> Callable[[str], int]:
         return value
 
     return number
+
+
+def byte_size(text: str) -> int:
+    """An argument type: a positive number of bytes, with an optional decimal or binary unit."""
+    if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?", text.lower()):
+        size = round(float(found[1]) * (1024 if found[3] else 1000) ** " kmgt".index(found[2] or " "))
+        if 0 < size < 2**63:
+            return int(size)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a size, such as 5000000, 500MB or 1GiB")
 
 
 def region_name(text: str) -> str:

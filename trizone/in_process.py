@@ -13,7 +13,7 @@ import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Future
 from types import TracebackType
-from typing import Any, Self, get_type_hints
+from typing import Any, Self, TypeVar, get_type_hints
 
 import msgspec
 import uvloop
@@ -42,7 +42,15 @@ ROUTER_SETTINGS = (
     "s3_secret_access_key",
 )
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
-ADMIN_SETTINGS = tuple(name for name in ThrottlingPolicy.__struct_fields__ if name != "mode")
+ADMIN_SETTINGS = (
+    *(name for name in ThrottlingPolicy.__struct_fields__ if name != "mode"),
+    "partition_bytes",
+    "partitions_per_table_max",
+    "splits_at_once",
+    "split_interval",
+    "warm_throughput_delay",
+)
+_Result = TypeVar("_Result")
 _NOT_RUNNING = "the cluster is not running; use it as a context manager"
 
 
@@ -144,6 +152,14 @@ class Cluster:
         """Start one of `nodes` on its data, after killing it if it runs. Raises ValueError for another name."""
         self.faults.restart(node)
 
+    def split(self, table: str, at: object = None, *, partition: int = 0) -> tuple[int, int]:
+        """Split the largest partition of TABLE or TABLE/INDEX in half, and return the ids of its children.
+
+        `at` names the cut: a partition key's value, a tuple with the sort key's, or a Key. `partition` chooses by id.
+        Raises ValueError for a wrong request, and RuntimeError if the split fails.
+        """
+        return self._command(lambda: self._services.split(table, at, partition=partition))
+
     def reset(self) -> None:
         """Start over without tables, transaction tokens or faults. Endpoint and clients stay valid."""
         self._command(self._replace_services)
@@ -196,16 +212,16 @@ class Cluster:
         """Stop."""
         await asyncio.to_thread(self.close)
 
-    def _command(self, work: Callable[[], Awaitable[None]]) -> None:
+    def _command(self, work: Callable[[], Awaitable[_Result]]) -> _Result:
         """Run `work` on the cluster's loop, after earlier commands, and wait for it."""
         if self._endpoint is None or self._loop is None:
             raise RuntimeError(_NOT_RUNNING)
 
-        async def in_turn() -> None:
+        async def in_turn() -> _Result:
             async with self._turn:
-                await work()
+                return await work()
 
-        asyncio.run_coroutine_threadsafe(in_turn(), self._loop).result()
+        return asyncio.run_coroutine_threadsafe(in_turn(), self._loop).result()
 
     def _main(self) -> None:
         """The thread: everything runs and ends on its loop."""

@@ -9,9 +9,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from trizone.admin_calls import AdminConnection
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
 from trizone.autoadmin.state import MemoryState
+from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.clock import SystemClock
 from trizone.cluster.executor import ThreadExecutor
 from trizone.cluster.faults.agent import FaultAgent
@@ -21,11 +23,14 @@ from trizone.cluster.local_disk import LocalDisk
 from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.splits import SplitDetail
 from trizone.composition import zones_of
+from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
 from trizone.replicator.service import Replicator
 from trizone.router.access.credentials import KnownKey
 from trizone.router.service import Router
+from trizone.splitting import follow_job, start_split
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -111,6 +116,20 @@ class Services:
         await self.kill(name)
         index = self._index_of(name)
         self.nodes[index] = await self._start_node(self.nodes[index].settings.zone, self.nodes[index].address)
+
+    async def split(self, table: str, at: object = None, *, partition: int = 0) -> tuple[int, int]:
+        """As `Cluster.split`."""
+        async with AsyncExitStack() as stack:
+            admin = AdminConnection(AdminClient(self._transport(stack), self._admin_addresses), self._cluster_id)
+            try:
+                job = await follow_job(admin, await start_split(admin, table, at, partition))
+            except ApiError as error:
+                raise ValueError(error.message) from None
+        detail = job.details(SplitDetail)
+        if job.state != "COMPLETED":
+            raise RuntimeError(f"partition {detail.parent} did not split: {job.note}")
+        await self.router.catalog.refresh()
+        return detail.left, detail.right
 
     async def add_router(self, **settings: Any) -> Router:
         """Start another router, on a port of its own."""

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from trizone.arguments import Parser, number_between, region_name
+from trizone.arguments import Parser, byte_size, number_between, region_name
 from trizone.cluster.image import is_image
 from trizone.errors import CommandError
 from trizone.ports import ALL_ADDRESSES, HOST
@@ -81,6 +81,7 @@ def _add_options(up: Parser) -> None:
         metavar="SECONDS",
         help="a silent node is given up (300)",
     )
+    up.add_argument("--partition-bytes", type=byte_size, metavar="SIZE", help="partitions split at this size (10GiB)")
     up.add_argument("--throttling", choices=MODES, help="whether DynamoDB's throughput limits apply (off)")
     up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
     up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
@@ -153,6 +154,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
+    if arguments.partition_bytes:
+        arguments.set = [*arguments.set, ("partition_bytes", str(arguments.partition_bytes))]
     if arguments.throttling:
         arguments.set = [*arguments.set, ("throttling", arguments.throttling)]
     options = UpOptions(
