@@ -34,34 +34,29 @@ class RegionCatalog(CatalogClient):
         tables = [topology.table_named(name) for name in topology.table_names()]
         return [table for table in tables if table is not None and table.region]
 
-    def table(self, name: str) -> Table | None:
-        """The table of this name, whatever its status."""
-        return self._topology.table_named(name)
-
-    # --- changes ---
-
     async def drop_tombstones(self, tables: list[int]) -> None:
         """Drop the tombstones of these deleted tables. Raises ApiError."""
         await self._submit("Admin/DropTombstones", admin_pb2.TableRequest(tombstones=tables))
 
-    async def update(self, name: str, change: Callable[[Table], Table]) -> Table | None:
-        """Apply `change` to the table by compare-and-set, retrying on conflict.
 
-        Returns None if the table does not exist. Raises ApiError from `change` or from auto-admin.
-        """
-        for _ in range(ATTEMPTS_MAX):
-            table = self.table(name)
-            if table is None:
-                return None
-            record = self._topology.tables[table.id]
-            changed = change(record.table)
-            if changed == record.table:
-                return changed
-            try:
-                await self.update_table(name, encode_table(changed), record.table.schema_version, record.version)
-            except Conflict:
-                await asyncio.sleep(PAUSE_SECONDS)
-                await self.refresh()
-                continue
-            return self.table(name)
-        raise unavailable(f"Table {name} was changed by others time and again")
+async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Table], Table]) -> Table | None:
+    """Apply `change` to the table by compare-and-set, retrying on conflict.
+
+    Returns None if the table does not exist. Raises ApiError from `change` or from auto-admin.
+    """
+    for _ in range(ATTEMPTS_MAX):
+        table = catalog.topology.table_named(name)
+        if table is None:
+            return None
+        record = catalog.topology.tables[table.id]
+        changed = change(record.table)
+        if changed == record.table:
+            return changed
+        try:
+            await catalog.update_table(name, encode_table(changed), record.table.schema_version, record.version)
+        except Conflict:
+            await asyncio.sleep(PAUSE_SECONDS)
+            await catalog.refresh()
+            continue
+        return catalog.topology.table_named(name)
+    raise unavailable(f"Table {name} was changed by others time and again")

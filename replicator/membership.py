@@ -28,7 +28,7 @@ from trizone.dynamo.regions import (
     with_state,
 )
 from trizone.dynamo.table import RegionReplica, Table, decode_table, encode_table
-from trizone.replicator.catalog import RegionCatalog
+from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.shared_settings import with_newer_settings
@@ -110,7 +110,7 @@ class RegionMembership:
         await self._catalog.refresh()
         if not self._catalog.known:
             return regions_pb2.JoinReply(error=f"Region {self._region} has no catalog yet")
-        here = self._catalog.table(told.name)
+        here = self._catalog.topology.table_named(told.name)
         table = joined(told, self._region, entry)
         if here is not None:
             if can_be_adopted(here, told):
@@ -146,7 +146,7 @@ class RegionMembership:
             return with_entries(alone, table.replicas)
 
         try:
-            await self._catalog.update(here.name, change)
+            await change_table(self._catalog, here.name, change)
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
         return regions_pb2.JoinReply()
@@ -204,11 +204,11 @@ class RegionMembership:
     async def _take_over(self, region: str, theirs: Mapping[str, Table]) -> None:
         """Adopt newer state for the tables that both regions have."""
         for name, told in theirs.items():
-            here = self._catalog.table(name)
+            here = self._catalog.topology.table_named(name)
             if here is None or not here.region or here.status != "ACTIVE" or told.region != region:
                 continue
             if _take_over(here, told) != here:
-                await self._catalog.update(name, lambda table, told=told: _take_over(table, told))  # type: ignore[misc]
+                await change_table(self._catalog, name, lambda table, told=told: _take_over(table, told))  # type: ignore[misc]
 
     async def _step(self, table: Table, region: str, theirs: Mapping[str, Table] | None) -> None:
         """The next step with one region of one table."""
@@ -279,8 +279,10 @@ class RegionMembership:
         return now - self._since.setdefault((table.name, entry.region, entry.since), now) >= seconds
 
     async def _set_state(self, table: Table, entry: RegionReplica, state: str) -> None:
-        await self._catalog.update(
-            table.name, lambda newest: with_state(newest, entry.region, entry.since, state) if newest.region else newest
+        await change_table(
+            self._catalog,
+            table.name,
+            lambda newest: with_state(newest, entry.region, entry.since, state) if newest.region else newest,
         )
 
     async def _replace(self, table: Table, entry: RegionReplica, state: str) -> None:
@@ -294,7 +296,7 @@ class RegionMembership:
             replaced = msgspec.structs.replace(entry, since=next_since(newest, now_ms), state=state, by=self._region)
             return with_entry(newest, replaced)
 
-        await self._catalog.update(table.name, change)
+        await change_table(self._catalog, table.name, change)
 
 
 def can_be_adopted(here: Table, told: Table) -> bool:

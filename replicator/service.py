@@ -256,7 +256,7 @@ class Replicator:
         if request.cluster_id != self.settings.cluster_id:
             return regions_pb2.CompareReply(error="This replicator is of another cluster")
         await self.catalog.refresh()
-        table = self.catalog.table(request.table)
+        table = self.catalog.topology.table_named(request.table)
         if table is None or not table.region:
             return regions_pb2.CompareReply(error=f"There is no global table {request.table}")
         return regions_pb2.CompareReply(

@@ -17,7 +17,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.dynamo.table_tombstones import with_tombstone
-from trizone.replicator.catalog import RegionCatalog
+from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
 
 REPEAT_SECONDS: Final = 2 * CALL_SECONDS
@@ -45,7 +45,7 @@ class Tombstones:
             return reply
         for tombstone in map(decode_table, request.definitions):
             try:
-                await self._catalog.update(tombstone.name, partial(with_tombstone, tombstone=tombstone))
+                await change_table(self._catalog, tombstone.name, partial(with_tombstone, tombstone=tombstone))
             except ApiError as error:
                 _log.info("table %s: the deletion in %s must wait: %s", tombstone.name, tombstone.region, error.message)
             else:

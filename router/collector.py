@@ -42,7 +42,7 @@ class RouterMetrics(Collector):
         waits = CounterMetricFamily(
             "trizone_router_index_waits", "Reads of global indexes that waited for writes.", labels=("outcome",)
         )
-        for outcome, count in router.executor.index_waits.items():
+        for outcome, count in router.executor.index_waits.outcomes.items():
             waits.add_metric((outcome,), count)
         yield waits
         yield _gauge("connections", "Open connections of clients.", router.connections)

@@ -76,9 +76,33 @@ class IndexWaitingExecutor(Executor):
         super().__init__(
             transport, catalog, clock, settings.cluster_id, request_time=settings.retry_seconds, silence=silence
         )
-        self.index_waits = {"caught_up": 0, "timed_out": 0}
-        self._wait_seconds = settings.index_wait_seconds
-        self._poll_ms = max(1, int(silence * 1000 / 4))  # a node that holds a reply for `silence` counts as dead
+        self.index_waits = IndexReadGate(self, clock, settings)
+
+    def submit(self, call: Call, done: Done) -> None:
+        """As `Executor.submit`; a read of a global index may be held back first."""
+        table = call.table
+        if table.global_indexes:
+            if self.index_waits.wait_seconds and type(call.operation) in _WRITES:
+                done = partial(self.index_waits.record_write, call, done)
+        elif table.index_of and not self._closed and self.index_waits.holds_back(call, done):
+            return
+        Executor.submit(self, call, done)
+
+    def abandon(self) -> None:
+        """As `Executor.abandon`, including the reads that wait."""
+        super().abandon()
+        self.index_waits.release_all()
+
+
+class IndexReadGate:
+    """Records answered writes, and holds back index reads until the index has them."""
+
+    def __init__(self, executor: Executor, clock: Clock, settings: RouterSettings) -> None:
+        self.outcomes = {"caught_up": 0, "timed_out": 0}
+        self.wait_seconds = settings.index_wait_seconds
+        self._executor = executor
+        self._clock = clock
+        self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))  # a node that holds a reply seems dead
         self._writes: dict[int, _Writes] = {}
         self._prune_at = 0.0
         self._rounds: dict[_Index, asyncio.Task[None]] = {}
@@ -86,29 +110,19 @@ class IndexWaitingExecutor(Executor):
         self._deadlines: dict[str, float] = {}
         self._older_deadlines: dict[str, float] = {}
 
-    def submit(self, call: Call, done: Done) -> None:
-        """As `Executor.submit`; a read of a global index may be held back first."""
-        table = call.table
-        if table.global_indexes:
-            if self._wait_seconds and type(call.operation) in _WRITES:
-                done = partial(self._record_write, call, done)
-        elif table.index_of in self._writes and self._holds_back(call, done):
-            return
-        Executor.submit(self, call, done)
-
-    def abandon(self) -> None:
-        """As `Executor.abandon`, including the reads that wait."""
-        super().abandon()
+    def release_all(self) -> None:
+        """End all waits."""
         for index, task in list(self._rounds.items()):
             task.cancel()
             for read in list(index.reads):
                 self._release(index, read, "timed_out")
 
-    def _record_write(self, call: Call, done: Done, result: storage_pb2.Reply | ApiError) -> None:
+    def record_write(self, call: Call, done: Done, result: storage_pb2.Reply | ApiError) -> None:
+        """Record the partition of an answered write, then pass the result on."""
         if not isinstance(result, ApiError):
             now, table = self._clock.boottime(), call.table.id
             try:
-                partition = self.topology.partition_for(table, call.key)
+                partition = self._executor.topology.partition_for(table, call.key)
             except LookupError:
                 pass  # the table was deleted
             else:
@@ -123,10 +137,10 @@ class IndexWaitingExecutor(Executor):
             self._writes = {id_: writes for id_, writes in self._writes.items() if writes.fresh_until > now}
         return self._writes.setdefault(table, _Writes())
 
-    def _holds_back(self, call: Call, done: Done) -> bool:
-        """Whether the call to an index of a recently written table has to wait."""
+    def holds_back(self, call: Call, done: Done) -> bool:
+        """Whether the call to an index has to wait."""
         table, now = call.table, self._clock.boottime()
-        if type(call.operation) is not storage_pb2.Query or self._closed:
+        if type(call.operation) is not storage_pb2.Query or table.index_of not in self._writes:
             return False
         writes = self._writes[table.index_of]
         if writes.fresh_until <= now:
@@ -134,26 +148,26 @@ class IndexWaitingExecutor(Executor):
             return False
         index = writes.indexes.get(table.id) or writes.indexes.setdefault(table.id, _Index())
         earlier = self._deadlines.get(call.request_id) or self._older_deadlines.get(call.request_id)
-        deadline = earlier or now + self._wait_seconds
+        deadline = earlier or now + self.wait_seconds
         if earlier or index.confirmed == writes.count:
             call.prefer_leader(deadline if deadline > now else 0)
             return False
         read = _WaitingRead(call, done, writes.count, deadline)
         loop = asyncio.get_running_loop()
-        index.reads[read] = loop.call_later(self._wait_seconds, self._release, index, read, "timed_out")
+        index.reads[read] = loop.call_later(self.wait_seconds, self._release, index, read, "timed_out")
         if index not in self._rounds:
             self._rounds[index] = loop.create_task(self._run_rounds(table, writes, index))
         return True
 
     def _release(self, index: _Index, read: _WaitingRead, outcome: str) -> None:
         index.reads.pop(read).cancel()
-        self.index_waits[outcome] += 1
+        self.outcomes[outcome] += 1
         if len(self._deadlines) >= DEADLINES_MAX:
             self._older_deadlines, self._deadlines = self._deadlines, {}
         if read.call.request_id:
             self._deadlines[read.call.request_id] = read.deadline
         read.call.prefer_leader(read.deadline if outcome == "caught_up" else 0)
-        Executor.submit(self, read.call, read.done)
+        Executor.submit(self._executor, read.call, read.done)  # past the gate
 
     async def _run_rounds(self, rows: Table, writes: _Writes, index: _Index) -> None:
         """Confirm writes while reads wait for them. `rows` is the index's own table."""
@@ -173,7 +187,7 @@ class IndexWaitingExecutor(Executor):
     async def _poll(self, rows: Table, positions: dict[bytes, int]) -> dict[bytes, int]:
         """Ask each partition to wait for its log position (0: the current one). Returns those that are still ahead of
         the index."""
-        table = self._catalog.topology.table(rows.index_of)
+        table = self._executor.topology.table(rows.index_of)
         if table is None:
             return {}
         wait = partial(storage_pb2.IndexWait, index_table=rows.id, wait_ms=self._poll_ms)
@@ -181,7 +195,7 @@ class IndexWaitingExecutor(Executor):
             Call(table, low, storage_pb2.Statistics(index_wait=wait(position=at))) for low, at in positions.items()
         ]
         behind, failed = {}, False
-        for low, result in zip(positions, await self.call_all(calls), strict=True):
+        for low, result in zip(positions, await self._executor.call_all(calls), strict=True):
             if isinstance(result, ApiError):
                 behind[low], failed = positions[low], True
             elif result.statistics.index_lacks:

@@ -260,7 +260,7 @@ class HostedReplica:
             self.applying.flush()  # a long apply would block reads, so finish it before replying
         else:
             self.answers.leave_up_to(entries[-1].position)
-            has_readers = bool(self.partition.readers.fills)
+            has_readers = bool(self.partition.readers.positions)
             soon = self.replica.role == "leader" and (has_readers or not self.serving)
             if self.partition.observers and not soon:  # its children are prepared
                 soon = any(is_seal(entry.payload) for entry in entries)
@@ -291,7 +291,7 @@ class HostedReplica:
         if self.partition.split is not None:
             self._host.sealed(self)
         self._propose_schema()
-        if self.partition.readers.fills and self.replica.role == "leader":
+        if self.partition.readers.positions and self.replica.role == "leader":
             self._host.changed(self)
 
     def _role_changed(self) -> None:
@@ -301,7 +301,7 @@ class HostedReplica:
         self._was_leader = leads
         self._host.role_changed(self)
         self._propose_schema()
-        if self.partition.readers.fills:
+        if self.partition.readers.positions:
             self._host.changed(self)
 
     def _refuse_waiting(self) -> None:

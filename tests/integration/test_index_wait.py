@@ -122,7 +122,7 @@ def test_every_kind_of_read_sees_an_item_come_move_and_go(cluster, table, delay_
 
 def test_only_the_first_read_after_a_write_waits(cluster, table, delay_feeds):
     delay_feeds(0.3)  # longer than one poll
-    waits = cluster.services.router.executor.index_waits
+    waits = cluster.services.router.executor.index_waits.outcomes
     before = waits["caught_up"]
     cluster.client.put_item(TableName=table, Item=item("b", "once"))
     assert [query(cluster.client, table, "once") for _ in range(3)] == [{"b"}] * 3
@@ -143,7 +143,7 @@ def test_a_stuck_index_is_read_stale_after_one_wait_at_most(delay_feeds, seconds
         table = create(cluster.client)
         cluster.client.put_item(TableName=table, Item=item("a", "g"))
         assert scan(cluster.client, table, "g") == set()
-        assert cluster.services.router.executor.index_waits == {"caught_up": 0, "timed_out": timed_out}
+        assert cluster.services.router.executor.index_waits.outcomes == {"caught_up": 0, "timed_out": timed_out}
 
 
 def test_an_index_is_read_without_any_leader():
