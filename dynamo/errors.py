@@ -15,6 +15,7 @@ from typing import Any
 SERVICE_NAMESPACE = "com.amazonaws.dynamodb.v20120810"
 PROTOCOL_NAMESPACE = "com.amazon.coral.service"
 VALIDATION_NAMESPACE = "com.amazon.coral.validate"
+REPLY_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
 
 # Errors of the protocol layer, which are not in the service's model, carry the namespace of that layer.
 _NAMESPACES = {

@@ -11,14 +11,14 @@ import msgspec
 from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import REPLY_TRIMMED, ApiError
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump, load
+from trizone.router.failures import failure
 from trizone.router.jobs.run import JobContext
-from trizone.router.operations.replies import failure
 
 CALL_WRITES_MAX: Final = 100
 CALL_BYTES_MAX: Final = 128 << 10
@@ -127,7 +127,7 @@ def _unwritten(
         if result.failure.type == "TransactionConflictException":
             write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
             again.append(write)
-        elif result.HasField("failure"):
+        elif result.HasField("failure") and result.failure.message != REPLY_TRIMMED:
             if (error := failure(result)).status >= 500:
                 raise error
             rejected[write.key] = error

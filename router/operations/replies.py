@@ -5,25 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.cost import write_cost
-from trizone.cluster.throttle_wire import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import ThrottledError
-from trizone.dynamo.values import Item, load
+from trizone.dynamo.values import Item
 from trizone.router.consumed import body_of, collection_member, consumed_member
+from trizone.router.failures import failure as failure
 from trizone.router.plan import StalePlanError
-
-_STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
-
-
-def failure(reply: storage_pb2.Reply | storage_pb2.ActionResult) -> ApiError:
-    """The error that a node answered with."""
-    failed = reply.failure
-    if failed.throttle:
-        return error_of(failed)
-    item = load(failed.item) if failed.item else None
-    return ApiError(failed.type, failed.message, status=_STATUS.get(failed.type, 400), item=item)
 
 
 def retryable(error: ApiError) -> bool:

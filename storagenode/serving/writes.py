@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import internal
+from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import LogReader
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -22,8 +22,6 @@ from trizone.storagenode.tasks import Tasks
 Refusal = common_pb2.Refusal
 WAITING_MAX = 20_000
 """Maximum writes in flight per partition. Beyond it, routers are asked to back off."""
-
-_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
 
 
 class WriteHandler:
@@ -94,6 +92,6 @@ class WriteHandler:
             if hosted.dropped:
                 responder.refuse(hosted.not_serving())
             else:
-                responder.write(failure(internal(_TRIMMED), 0))
+                responder.write(failure(internal(REPLY_TRIMMED), 0))
             return
         responder.write(reply_from(commands.decode(entry.payload), operation_id))

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import gzip
 import json
+import subprocess
+import sys
 import uuid
 
 import pytest
@@ -136,6 +138,14 @@ def test_incremental_exports_are_applied_after_the_newest_full_one(client, table
     code, output = table("import", tmp_path, "--schema", tmp_path / "described.json", "--name", name)
     assert (code, output.count("no export has the changes")) == (0, 1)
     assert [item["pk"]["N"] for item in items(client, name)] == ["1", "4"]
+
+
+@pytest.mark.usefixtures("table")
+def test_the_commands_run_as_programs(client, tmp_path, name):
+    for arguments in (["export", new_table(client, 1), tmp_path], ["import", tmp_path, "--name", name]):
+        command = [sys.executable, "-m", "trizone", "table", *arguments, "--endpoint", client.meta.endpoint_url]
+        subprocess.run(command, check=True)
+    assert len(items(client, name)) == 1
 
 
 def test_mistakes_get_one_sentence(client, table, tmp_path, monkeypatch):
