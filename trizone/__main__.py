@@ -19,6 +19,7 @@ from trizone.parent import die_with_parent
 from trizone.partition_commands import add_partition_commands
 from trizone.region_commands import add_region_commands
 from trizone.request_commands import add_request_commands
+from trizone.scenario_commands import add_scenario_commands
 from trizone.status_commands import add_status_commands
 from trizone.table_commands import add_table_commands
 from trizone.throttle_commands import add_throttling_command
@@ -41,6 +42,7 @@ def parser() -> argparse.ArgumentParser:
     add_partition_commands(commands)
     add_request_commands(commands)
     add_fault_commands(commands)
+    add_scenario_commands(commands)
     add_commands(commands)
     add_user_commands(commands)
     add_region_commands(commands)

@@ -106,7 +106,7 @@ def _list(faults: Faults, arguments: argparse.Namespace) -> None:
         rows = [
             (
                 each.id,
-                printable(str(each.fault)),
+                each.fault,
                 each.hits if each.fault.kind in REQUEST_KINDS else "-",
                 "-" if each.seconds_left is None else f"{each.seconds_left:.0f} s",
             )

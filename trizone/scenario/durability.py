@@ -1,0 +1,150 @@
+"""Compares the items at the end of a run with the writes that the client saw acknowledged.
+
+Each item's writes are replayed from an empty table. A write without a reply may or may not have been applied, so the
+replay yields a set of possible results.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.expressions.update import apply_update, creates_item
+from trizone.dynamo.values import Item, canonical_item, dump, load
+from trizone.router.catalog import table_name
+from trizone.router.partiql.parse import parse
+from trizone.router.partiql.statements import source_of
+from trizone.scenario.history import CallAttempt
+
+RESULTS_MAX = 500
+_ABSENT = b""
+_KINDS = ("Put", "Update", "Delete")
+
+
+class TableContent(NamedTuple):
+    """A table at the end of the run."""
+
+    key_names: list[str]
+    items: list[Item]
+
+    def key_of(self, item: Item) -> bytes:
+        """An item's key, in canonical form."""
+        return dump(canonical_item({name: item[name] for name in self.key_names}))
+
+
+@dataclass
+class ItemAudit:
+    """`lost` and `repeated` name items. `unchecked` counts the writes whose result cannot be derived."""
+
+    checked: int = 0
+    unchecked: int = 0
+    lost: list[str] = field(default_factory=list)
+    repeated: list[str] = field(default_factory=list)
+
+
+class _ItemWrite(NamedTuple):
+    attempt: CallAttempt
+    kind: str
+    request: dict[str, Any]
+    retried: bool
+    """A later attempt of its call may have been applied too."""
+
+
+def audit(calls: Sequence[Sequence[CallAttempt]], tables: Mapping[str, TableContent]) -> ItemAudit:
+    """Check every written item of these tables."""
+    result = ItemAudit()
+    effective = [each for call in calls for each in call if each.outcome in ("done", "unknown")]
+    deleted = {
+        table_name(each.request["TableName"]): each.began for each in effective if each.operation == "DeleteTable"
+    }
+    opaque = set()
+    for text in (text for each in effective if each.access == "write" for text in each.statements):
+        result.unchecked += 1
+        with suppress(ApiError):
+            opaque.add(table_name(source_of(parse(text).statement).table))
+    by_item: dict[tuple[str, bytes], list[_ItemWrite]] = defaultdict(list)
+    for write in _writes(calls):
+        name = table_name(write.request["TableName"])
+        if name not in tables or name in opaque or (name in deleted and write.attempt.began < deleted[name]):
+            result.unchecked += 1
+            continue
+        with suppress(KeyError, ApiError):  # an invalid write whose error the client never saw
+            by_item[name, tables[name].key_of(write.request.get("Item") or write.request["Key"])].append(write)
+    stored = {
+        (name, table.key_of(item)): dump(canonical_item(item)) for name, table in tables.items() for item in table.items
+    }
+    for (name, key), writes in by_item.items():
+        writes.sort(key=lambda each: each.attempt.began)
+        _judge(result, f"{name} {key.decode()}", writes, stored.get((name, key), _ABSENT))
+    return result
+
+
+def _writes(calls: Sequence[Sequence[CallAttempt]]) -> Iterator[_ItemWrite]:
+    tokens = set()
+    for call in calls:
+        attempts = [each for each in call if each.outcome in ("done", "unknown")]
+        for attempt in attempts:
+            retried = attempt is not attempts[-1]
+            if (kind := attempt.operation.removesuffix("Item")) in _KINDS:
+                yield _ItemWrite(attempt, kind, attempt.request, retried)
+            elif (
+                attempt.operation == "TransactWriteItems"
+                and (token := attempt.request.get("ClientRequestToken")) not in tokens
+            ):
+                if token and attempt.outcome == "done":
+                    tokens.add(token)
+                for action in attempt.request["TransactItems"]:
+                    yield from (_ItemWrite(attempt, kind, action[kind], retried) for kind in _KINDS if action.get(kind))
+
+
+def _judge(result: ItemAudit, name: str, writes: list[_ItemWrite], stored: bytes) -> None:
+    if stored not in (_results([write for write in writes if not write.retried]) or ()):
+        possible = _results(writes)
+        if possible is None or not _order_is_known(writes):
+            result.unchecked += len(writes)
+            return
+        (result.repeated if stored in possible else result.lost).append(name)
+    result.checked += 1
+
+
+def _order_is_known(writes: list[_ItemWrite]) -> bool:
+    """False if different writes overlapped in time and `_results` has tried only one of their orders."""
+    return (
+        all(write.kind != "Update" for write in writes)
+        or all(write.request == writes[0].request for write in writes)
+        or all(first.attempt.ended <= second.attempt.began for first, second in pairwise(writes))
+    )
+
+
+def _results(writes: list[_ItemWrite]) -> set[bytes] | None:
+    """What the item can be after these writes; None if there are too many possibilities."""
+    if all(write.kind != "Update" for write in writes):
+        last = max((write.attempt.began for write in writes if write.attempt.outcome == "done"), default=None)
+        final = [each for each in writes if last is None or each.attempt.failed or each.attempt.ended >= last]
+        return {_after(write, _ABSENT) for write in final} | ({_ABSENT} if last is None else set())
+    results = {_ABSENT}
+    for write in writes:
+        results = {_after(write, each) for each in results} | (results if write.attempt.failed else set())
+        if len(results) > RESULTS_MAX:
+            return None
+    return results
+
+
+def _after(write: _ItemWrite, before: bytes) -> bytes:
+    try:
+        if write.kind != "Update":
+            return dump(canonical_item(write.request["Item"])) if write.kind == "Put" else _ABSENT
+        compiled = compile_request("UpdateItem", write.request)
+        update = compiled.update or ()
+        if not before and not creates_item(update):
+            return _ABSENT
+        item = load(before) if before else canonical_item(write.request["Key"])
+        return dump(canonical_item(apply_update(update, item, compiled.values).item))
+    except ApiError:
+        return before

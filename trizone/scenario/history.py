@@ -1,0 +1,149 @@
+"""What a client saw: its requests, and the retries that belong together.
+
+A call is a request, or one member of a batch. It stays open after a retryable failure, and the next equal one is its
+retry. This recognizes the retries of every SDK and those of the program's own loops.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any, Literal, NamedTuple, TypeAlias
+
+import orjson
+
+from trizone.router.catalog import table_name
+
+Outcome: TypeAlias = Literal["done", "refused", "retryable", "unknown"]
+"""`refused` is a final answer, such as a failed condition. After `unknown`, a write may have been applied."""
+
+NO_REPLY = "no reply"
+_RETRYABLE = ("Throttling", "ProvisionedThroughputExceeded", "RequestLimitExceeded", "TransactionConflict")
+_UNKNOWN = (NO_REPLY, "InternalServerError", "ServiceUnavailable", "TransactionInProgress")
+_WRITES = frozenset({"PutItem", "UpdateItem", "DeleteItem", "TransactWriteItems"})
+_READS = frozenset({"GetItem", "Query", "Scan", "TransactGetItems", "GetRecords"})
+
+
+class CallAttempt(NamedTuple):
+    """One attempt at a call. A batch member has the operation and request of its single form."""
+
+    began: float
+    ended: float
+    operation: str
+    request: dict[str, Any]
+    outcome: Outcome
+
+    @property
+    def failed(self) -> bool:
+        """Whether the call needs a retry."""
+        return self.outcome in ("retryable", "unknown")
+
+    @property
+    def statements(self) -> list[str]:
+        """Its PartiQL statements."""
+        return [
+            str(each["Statement"])
+            for each in self.request.get("TransactStatements", [self.request])
+            if "Statement" in each
+        ]
+
+    @property
+    def access(self) -> Literal["read", "write", "other"]:
+        """What it does to items."""
+        if statements := self.statements:
+            return "read" if statements[0].lstrip().upper().startswith("SELECT") else "write"
+        return "write" if self.operation in _WRITES else "read" if self.operation in _READS else "other"
+
+
+@dataclass(slots=True)
+class SeenRequest:
+    """One HTTP request. `error` is empty after a complete success. `calls_of` sets `retry`."""
+
+    began: float
+    ended: float
+    error: str
+    attempts: list[CallAttempt] = field(default_factory=list)
+    retry: bool = False
+
+
+def seen(began: float, ended: float, operation: str, body: bytes, reply: bytes | None) -> SeenRequest:
+    """Interpret one exchange. `reply` is None if the client got none."""
+    response = _object(reply or b"")
+    error = NO_REPLY if reply is None else str(response.get("__type", "")).rpartition("#")[2]
+    codes = [each["Code"] for each in response.get("CancellationReasons", ()) if each["Code"] != "None"]
+    outcomes = {_outcome(code) for code in codes or [error]}
+    outcome = "refused" if "refused" in outcomes else outcomes.pop()
+    if (operation, error) == ("GetRecords", "LimitExceededException"):
+        outcome = "retryable"
+    if error in ("SerializationException", "ValidationException", "UnknownOperationException"):
+        return SeenRequest(began, ended, error)  # the body may have any form
+    try:
+        attempts = [CallAttempt(began, ended, *each) for each in _members(operation, _object(body), response, outcome)]
+    except (LookupError, TypeError, AttributeError):  # malformed, and the client left before it was refused
+        attempts = []
+    partly = "partly unprocessed" if any(each.failed for each in attempts) else ""
+    return SeenRequest(began, ended, error or partly, attempts)
+
+
+def _object(text: bytes) -> dict[str, Any]:
+    try:
+        value = orjson.loads(text)
+    except orjson.JSONDecodeError:
+        return {}
+    return value if isinstance(value, dict) else {}
+
+
+def _outcome(error: str) -> Outcome:
+    if error.startswith(_UNKNOWN):
+        return "unknown"
+    return "retryable" if error.startswith(_RETRYABLE) else "refused" if error else "done"
+
+
+def _members(
+    operation: str, request: dict[str, Any], response: dict[str, Any], outcome: Outcome
+) -> Iterator[tuple[str, dict[str, Any], Outcome]]:
+    match operation:
+        case "BatchWriteItem":
+            for table, members in request["RequestItems"].items():
+                left = response.get("UnprocessedItems", {}).get(table, ())
+                for member in members:
+                    kind = "Put" if member.get("PutRequest") else "Delete"
+                    single = {"TableName": table_name(table), **member[f"{kind}Request"]}
+                    yield f"{kind}Item", single, "retryable" if member in left else outcome
+        case "BatchGetItem":
+            for table, part in request["RequestItems"].items():
+                left = response.get("UnprocessedKeys", {}).get(table, {}).get("Keys", ())
+                for key in part["Keys"]:
+                    yield "GetItem", {"TableName": table, "Key": key}, "retryable" if key in left else outcome
+        case "BatchExecuteStatement" if outcome == "done":
+            for statement, result in zip(request["Statements"], response["Responses"], strict=True):
+                yield "ExecuteStatement", statement, _outcome(result.get("Error", {}).get("Code", ""))
+        case "BatchExecuteStatement":
+            yield from (("ExecuteStatement", statement, outcome) for statement in request["Statements"])
+        case _:
+            yield operation, request, outcome
+
+
+def calls_of(requests: Iterable[SeenRequest]) -> list[list[CallAttempt]]:
+    """The attempts of each call. Marks the requests that are retries."""
+    calls: list[list[CallAttempt]] = []
+    open_calls: dict[bytes, list[list[CallAttempt]]] = {}
+    for request in sorted(requests, key=lambda each: each.began):
+        request.retry = False
+        for attempt in request.attempts:
+            # A program's own retry of a transaction gets a new token from its SDK.
+            content = (attempt.operation, attempt.request | {"ClientRequestToken": None})
+            waiting = open_calls.setdefault(orjson.dumps(content, option=orjson.OPT_SORT_KEYS), [])
+            # The end of an unknown attempt is not the client's: it may have timed out earlier.
+            call = next(
+                (each for each in waiting if each[-1].outcome == "unknown" or each[-1].ended <= attempt.began), None
+            )
+            if call is None:
+                calls.append(call := [])
+            else:
+                waiting.remove(call)
+                request.retry = True
+            call.append(attempt)
+            if attempt.failed:
+                waiting.append(call)
+    return calls

@@ -1,0 +1,109 @@
+"""Stands between the program and the cluster, and records each request as the program saw it."""
+
+from __future__ import annotations
+
+import http.client
+import socket
+import sys
+import time
+from collections.abc import Callable
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from trizone.ports import HOST
+from trizone.router.content_coding import decompress
+from trizone.router.http import BODY_MAX
+from trizone.scenario.history import SeenRequest, seen
+from trizone.target import parse_endpoint
+
+
+class RecordingProxy(ThreadingHTTPServer):
+    """Times are those of `time.monotonic`. `before` gets each request's operation, and may hold the request up."""
+
+    request_queue_size = 512
+
+    def __init__(self, endpoint: str, port: int, before: Callable[[str], None]) -> None:
+        super().__init__((HOST, port), _Forwarder)
+        self.endpoint = f"http://{HOST}:{self.server_port}"
+        self.upstream = parse_endpoint(endpoint)
+        self.before = before
+        self.requests: list[SeenRequest] = []
+        self.in_flight: dict[object, tuple[float, str, bytes]] = {}
+        self.recorded_bytes = 0
+
+    def history(self) -> list[SeenRequest]:
+        """The requests so far. Those in flight count as having no reply."""
+        waiting, finished, now = list(self.in_flight.values()), list(self.requests), time.monotonic()
+        known = {each.began for each in finished}
+        return finished + [seen(began, now, name, body, None) for began, name, body in waiting if began not in known]
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """A program may close its connections at any time."""
+        if not isinstance(sys.exception(), OSError):
+            super().handle_error(request, client_address)
+
+
+class _Forwarder(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    server: RecordingProxy
+
+    def handle(self) -> None:
+        self._upstream = http.client.HTTPConnection(self.server.upstream.host, self.server.upstream.port)
+        try:
+            super().handle()
+        finally:
+            self._upstream.close()
+
+    def do_GET(self) -> None:
+        self._respond(self._forward(b""))
+
+    def do_POST(self) -> None:
+        length = self.headers.get("content-length", "")
+        if not length.isdecimal() or int(length) > BODY_MAX:
+            self.send_error(413 if length.isdecimal() else 411)
+            return
+        body = sent = self.rfile.read(int(length))
+        if len(sent) < int(length):
+            self.close_connection = True
+            return
+        if coding := self.headers.get("content-encoding"):
+            body = decompress(sent, coding.encode(), BODY_MAX) or b""
+        proxy, operation = self.server, self.headers.get("x-amz-target", "").rpartition(".")[2]
+        proxy.before(operation)
+        began = time.monotonic()
+        proxy.in_flight[self] = (began, operation, body)
+        answer = self._forward(sent)
+        reply = answer[1] if answer and self._client_waits() else None
+        proxy.requests.append(seen(began, time.monotonic(), operation, body, reply))
+        proxy.recorded_bytes += len(body)
+        del proxy.in_flight[self]
+        self._respond(answer)
+
+    def _forward(self, body: bytes) -> tuple[http.client.HTTPResponse, bytes] | None:
+        headers = {
+            name: value for name, value in self.headers.items() if name.lower() not in ("accept-encoding", "expect")
+        }
+        try:
+            self._upstream.request(self.command, self.path, body, headers)
+            response = self._upstream.getresponse()
+            return response, response.read()
+        except (OSError, http.client.HTTPException):
+            return None
+
+    def _client_waits(self) -> bool:
+        try:
+            return bool(self.connection.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT))
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+
+    def _respond(self, answer: tuple[http.client.HTTPResponse, bytes] | None) -> None:
+        if answer is None:
+            self.close_connection = True
+            return
+        response, body = answer
+        self.send_response_only(response.status, response.reason)
+        for name, value in response.getheaders():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body)

@@ -1,0 +1,179 @@
+"""Starts a cluster and the user's program, and follows a scenario's timeline."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection
+from typing import Any
+
+import orjson
+
+from trizone.errors import CommandError
+from trizone.faults import FaultError, Faults
+from trizone.in_process import Cluster
+from trizone.router.faults.matching import ITEM_OPERATIONS
+from trizone.scenario.definition import Scenario
+from trizone.scenario.durability import ItemAudit, TableContent, audit
+from trizone.scenario.history import calls_of
+from trizone.scenario.proxy import RecordingProxy
+from trizone.scenario.verdicts import FaultSpan, ScenarioRun
+from trizone.supervisor import how_it_ended
+
+POLL_S = 0.02
+FIRST_REQUEST_S = 120.0
+GRACE_S = 5.0
+"""After the timeline, the time for open calls to finish, and then for the program to exit."""
+RECORDED_BYTES_MAX = 128 << 20
+_KEPT = ("AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE")
+
+
+def run_scenario(scenario: Scenario, command: Sequence[str], port: int) -> ScenarioRun:
+    """Run `command` against a new cluster, which it reaches at `port`. Raises CommandError."""
+    try:
+        cluster = Cluster(settings=scenario.settings)
+    except ValueError as error:
+        raise CommandError(f"{scenario.name}: {error}.") from None
+    with cluster, ExitStack() as stack:
+        timeline = _FaultTimeline(scenario, cluster.faults)
+        try:
+            proxy = stack.enter_context(RecordingProxy(cluster.endpoint, port, timeline.before_request))
+        except OSError as error:
+            raise CommandError(f"Port {port} cannot be used: {error.strerror}.") from None
+        threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
+        stack.callback(proxy.shutdown)
+        with _running(command, proxy.endpoint, cluster.region) as program:
+            timeline.follow(program, proxy)
+            _await_open_calls(program, proxy, timeline.ended)
+            exit_code, stopped = program.poll(), time.monotonic()
+        audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
+        tables = dict(_tables(cluster.endpoint)) if audits else {}
+        requests = proxy.history()  # after the scan, so that it has every write that the scan saw
+    calls = calls_of(requests)
+    items = audit(calls, tables) if audits else ItemAudit()
+    if exit_code is None:  # the stop has broken the last requests
+        requests = [each for each in requests if each.ended <= stopped]
+    return ScenarioRun(scenario, timeline.began, timeline.ended, exit_code, timeline.spans, requests, calls, items)
+
+
+class _FaultTimeline:
+    """Begins with the program's first request for items, which waits until the faults at 0 are set."""
+
+    def __init__(self, scenario: Scenario, faults: Faults) -> None:
+        self.began = self.ended = 0.0
+        self.spans: list[FaultSpan] = []
+        self._scenario = scenario
+        self._faults = faults
+        self._active: dict[int, FaultSpan] = {}
+        self._requested = threading.Event()
+        self._ready = threading.Event()
+
+    def before_request(self, operation: str) -> None:
+        if operation in ITEM_OPERATIONS:
+            self._requested.set()
+            self._ready.wait()
+
+    def follow(self, program: subprocess.Popen[bytes], proxy: RecordingProxy) -> None:
+        try:
+            self._await_first_request(program, proxy.endpoint)
+            self.began = time.monotonic()
+            self._advance(0.0)
+            self._ready.set()
+            while program.poll() is None and time.monotonic() < self.began + self._scenario.seconds:
+                if proxy.recorded_bytes > RECORDED_BYTES_MAX:
+                    raise CommandError(f"The program sent over {RECORDED_BYTES_MAX >> 20} MiB; shorten the scenario.")
+                time.sleep(POLL_S)
+                self._advance(time.monotonic() - self.began)
+            self.ended = time.monotonic()
+            self._faults.clear()
+            self._observe(self.ended)
+        except FaultError as error:
+            raise CommandError(f"{self._scenario.name}: {error}") from None
+        finally:
+            self._ready.set()
+
+    def _await_first_request(self, program: subprocess.Popen[bytes], endpoint: str) -> None:
+        deadline = time.monotonic() + FIRST_REQUEST_S
+        while not self._requested.wait(POLL_S):
+            if (code := program.poll()) is not None or time.monotonic() > deadline:
+                what = f"ran for {FIRST_REQUEST_S:g} s" if code is None else how_it_ended(code)
+                raise CommandError(
+                    f"The program {what} and read or wrote no item at {endpoint}. It must create its tables, and take "
+                    "its endpoint from AWS_ENDPOINT_URL or use the one that --port sets.",
+                    code=1,
+                )
+
+    def _advance(self, elapsed: float) -> None:
+        for at, fault in self._scenario.timeline[len(self.spans) :]:
+            if at <= elapsed:
+                self.spans.append(span := FaultSpan(fault, time.monotonic(), 0.0))
+                self._active[self._faults.add(fault.kind, **fault.options).id] = span
+        self._observe(time.monotonic())
+
+    def _observe(self, now: float) -> None:
+        for id_, span in list(self._active.items()):
+            status = self._faults.status(id_)
+            span.ended, span.hits = now, status.hits
+            if not status.active:
+                del self._active[id_]
+
+
+def _await_open_calls(program: subprocess.Popen[bytes], proxy: RecordingProxy, began_before: float) -> None:
+    deadline = time.monotonic() + GRACE_S
+    while program.poll() is None and time.monotonic() < deadline:
+        if not any(call[-1].failed and call[0].began <= began_before for call in calls_of(proxy.history())):
+            return
+        time.sleep(10 * POLL_S)
+
+
+@contextmanager
+def _running(command: Sequence[str], endpoint: str, region: str) -> Iterator[subprocess.Popen[bytes]]:
+    """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") or name in _KEPT}
+    environment |= {f"AWS_ENDPOINT_URL{service}": endpoint for service in ("", "_DYNAMODB", "_DYNAMODB_STREAMS")}
+    environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
+    environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+    try:
+        program = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
+    except OSError as error:
+        raise CommandError(f"{command[0]} cannot be started: {error.strerror}.") from None
+    try:
+        yield program
+    finally:
+        for number in (signal.SIGTERM, signal.SIGKILL):  # the whole group, for a program that a shell started
+            with suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                os.killpg(program.pid, number)
+                program.wait(GRACE_S)
+
+
+def _tables(endpoint: str) -> Iterator[tuple[str, TableContent]]:
+    """The content of the tables in which only the program changes items."""
+
+    def call(operation: str, **request: Any) -> Any:
+        with closing(HTTPConnection(endpoint.removeprefix("http://"))) as connection:
+            connection.request("POST", "/", orjson.dumps(request), {"x-amz-target": f"DynamoDB_20120810.{operation}"})
+            response = orjson.loads(connection.getresponse().read())
+        if (error := response.get("__type", "")).endswith("ResourceNotFoundException"):
+            raise LookupError
+        if error:
+            raise CommandError(f"The items cannot be checked: {operation} failed with {error}.", code=1)
+        return response
+
+    def pages(operation: str, member: str, cursor: str, **request: Any) -> Iterator[Any]:
+        while True:
+            page = call(operation, **request)
+            yield from page[member]
+            if f"LastEvaluated{cursor}" not in page:
+                return
+            request[f"ExclusiveStart{cursor}"] = page[f"LastEvaluated{cursor}"]
+
+    for name in pages("ListTables", "TableNames", "TableName"):
+        with suppress(LookupError):  # the table is being created or deleted
+            if call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]["TimeToLiveStatus"] == "DISABLED":
+                keys = [each["AttributeName"] for each in call("DescribeTable", TableName=name)["Table"]["KeySchema"]]
+                yield name, TableContent(keys, list(pages("Scan", "Items", "Key", TableName=name, ConsistentRead=True)))
