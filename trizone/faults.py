@@ -142,6 +142,10 @@ class Faults:
         """Hide each later write from global secondary indexes for `lag` seconds."""
         return self.add("stale-index", lag=lag, table=table, index=index, seconds=seconds)
 
+    def split_shards(self, table: str, *, key: Mapping[str, Any] | None = None) -> None:
+        """Split each partition of the table, or the one with `key`. Its shard closes and gets two children."""
+        self.add("split-shards", table=table, key=key)
+
     def kill(self, node: str, *, seconds: float | None = None) -> FaultHandle:
         """Stop a storage node as a crash would. It starts again when the fault ends."""
         return self.add("kill", node=node, seconds=seconds)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from typing import Final
@@ -19,6 +20,8 @@ from trizone.cluster.transport import Transport, TransportError
 
 RECONNECT_SECONDS: Final = 0.25
 START_SECONDS: Final = 2.0
+
+_log = logging.getLogger(__name__)
 
 
 class FaultAgent:
@@ -74,8 +77,12 @@ class FaultAgent:
 
     async def _run(self) -> None:
         while True:
-            with suppress(TransportError):
+            try:
                 await self._watch()
+            except TransportError:
+                pass
+            except Exception:
+                _log.exception("the faults cannot be put into effect")
             await self._apply(FaultState())
             await asyncio.sleep(RECONNECT_SECONDS)
 

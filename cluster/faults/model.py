@@ -81,6 +81,7 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "expired-iterator": FaultKind("expire a stream reader's iterator", ("table", "next", *_TIMED)),
     "stale-reads": FaultKind("make eventually consistent reads lag", ("table", *_TIMED), ("lag",)),
     "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
+    "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
     "kill": FaultKind("kill a storage node and keep it down", _TIMED, ("node",)),
     "freeze": FaultKind("suspend a storage node and leave its connections open", _TIMED, ("node",)),
     "restart": FaultKind("start a storage node, after killing it if it runs", (), ("node",)),

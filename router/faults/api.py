@@ -15,8 +15,9 @@ from trizone.cluster.faults.model import PATH, REQUEST_KINDS, Fault, FaultError,
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.catalog import RouterCatalog
+from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultyRequest
-from trizone.router.faults.preparation import prepare
+from trizone.router.faults.shards import split_shards
 from trizone.router.faults.validation import check_fault
 from trizone.router.gateway import HttpRequest, Operation
 
@@ -54,7 +55,10 @@ class RouterFaults:
         await self._catalog.refresh()
         topology = self._catalog.topology
         check_fault(fault, topology, self._operations, self._catalog.regions)
-        await prepare(fault, self._catalog, self._executor)
+        if fault.kind == "stale-index":
+            await await_indexes(fault, self._catalog, self._executor)
+        elif fault.kind == "split-shards":
+            await split_shards(fault, self._catalog)
         nodes = {node.address: NodeLocation(node.name, node.zone) for node in topology.nodes.values()}
         return await self._agent.command(AddFault(fault, nodes), COMMAND_SECONDS)
 

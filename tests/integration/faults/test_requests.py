@@ -9,6 +9,7 @@ from botocore.exceptions import ClientError, ConnectionClosedError, ReadTimeoutE
 
 from tests.integration.faults.programs import (
     INDEXES,
+    KEY_SCHEMA,
     NO_RETRIES,
     STREAM,
     create_table,
@@ -219,3 +220,17 @@ def test_a_loop_sees_the_write_after_the_lag(faults, client, kind):
     put(client, table)
     eventually(lambda: ids(client, table, **how))
     assert time.monotonic() - began >= 0.4
+
+
+@pytest.mark.parametrize("sort_key", [[], [{"AttributeName": "sort", "KeyType": "RANGE"}]])
+def test_the_shard_of_one_key_splits_in_two(faults, trizone_cluster, client, sort_key):
+    table = create_table(client, schema=KEY_SCHEMA + sort_key, StreamSpecification=STREAM)
+    streams = trizone_cluster.client("dynamodbstreams")
+    arn = client.describe_table(TableName=table)["Table"]["LatestStreamArn"]
+    put(client, table, sort="x")
+    faults.split_shards(table, key={"id": "a"})
+    shards = streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]
+    parent, same = (shard["ParentShardId"] for shard in shards if "ParentShardId" in shard)
+    start = streams.get_shard_iterator(StreamArn=arn, ShardId=parent, ShardIteratorType="TRIM_HORIZON")
+    page = streams.get_records(ShardIterator=start["ShardIterator"])
+    assert (same, len(page["Records"]), page.get("NextShardIterator")) == (parent, 1, None)

@@ -1,4 +1,4 @@
-"""The work on partitions that precedes a fault."""
+"""Lets global indexes catch up before a fault makes them stale, so that it hides only later writes."""
 
 from __future__ import annotations
 
@@ -19,17 +19,16 @@ INDEX_SECONDS: Final = 5.0
 POLL_MS: Final = 100
 
 
-async def prepare(fault: Fault, catalog: RouterCatalog, executor: Executor) -> None:
-    """Let indexes catch up before they turn stale, so that only later writes are hidden."""
-    if fault.kind == "stale-index":
-        names = [fault.table] if fault.table else catalog.topology.table_names()
-        waits = [
-            _await_index(executor, table, partition, index.table)
-            for table in filter(None, map(catalog.find, names))
-            for index in table.global_indexes
-            for partition in catalog.topology.partitions_of(table.id)
-        ]
-        await asyncio.gather(*waits)
+async def await_indexes(fault: Fault, catalog: RouterCatalog, executor: Executor) -> None:
+    """Wait for the indexes of the fault's table, or of all tables."""
+    names = [fault.table] if fault.table else catalog.topology.table_names()
+    waits = [
+        _await_index(executor, table, partition, index.table)
+        for table in filter(None, map(catalog.find, names))
+        for index in table.global_indexes
+        for partition in catalog.topology.partitions_of(table.id)
+    ]
+    await asyncio.gather(*waits)
 
 
 async def _await_index(executor: Executor, table: Table, partition: Partition, index_table: int) -> None:

@@ -1,0 +1,56 @@
+"""Splits a table's partitions for the fault split-shards. These are ordinary splits, which auto-admin orders."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from trizone.cluster.faults.model import Fault, FaultError
+from trizone.cluster.jobs import JOBS
+from trizone.cluster.splits import SPLIT_JOB, split_summary
+from trizone.cluster.topology import Partition, Topology
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.keys import index_partition_hash, row_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item
+from trizone.router.catalog import RouterCatalog
+
+SPLIT_SECONDS: Final = 50.0
+POLL_SECONDS: Final = 0.02
+
+
+async def split_shards(fault: Fault, catalog: RouterCatalog) -> None:
+    """Return once the catalog lists the children. Raises FaultError."""
+    try:
+        parents = _parents(fault, catalog.table(str(fault.table)), catalog.topology)
+        jobs = {f"{SPLIT_JOB}-{parent.id}-{catalog.topology.version}": parent for parent in parents}
+        async with asyncio.timeout(SPLIT_SECONDS):
+            for job, parent in jobs.items():
+                await catalog.split(parent, job)
+            for job in jobs:
+                await _await_job(catalog, job)
+    except ApiError as error:
+        raise FaultError(f"The table {fault.table} cannot split: {error.message}.") from None
+    except TimeoutError:
+        raise FaultError(f"The split has not finished within {SPLIT_SECONDS:g} s; see trizone jobs.") from None
+
+
+def _parents(fault: Fault, table: Table, topology: Topology) -> tuple[Partition, ...]:
+    parents = partitions = topology.partitions_of(table.id)
+    if fault.key is not None:
+        if table.keys.hash[0] not in fault.key:
+            raise FaultError(f"The key must include {table.keys.hash[0]!r}.")
+        key = canonical_item({name: {table.attribute_types[name]: str(value)} for name, value in fault.key.items()})
+        whole = len(key) == len(table.keys.attributes)
+        row = row_key(table.keys, table.attribute_types, key) if whole else index_partition_hash(table.keys, key)
+        parents = (topology.partition_for(table.id, row),)
+    if len(partitions) + len(parents) > split_summary(topology).partitions_per_table_max:
+        raise FaultError(f"The table {table.name} would have more partitions than partitions_per_table_max.")
+    return parents
+
+
+async def _await_job(catalog: RouterCatalog, job_id: str) -> None:
+    while (job := JOBS.get(catalog.topology.records, job_id)) is None or job.running:  # noqa: ASYNC110
+        await asyncio.sleep(POLL_SECONDS)
+    if job.state != "COMPLETED":
+        raise FaultError(f"The split of {job.subject} has failed: {job.note.rstrip('.')}.")
