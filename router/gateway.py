@@ -27,14 +27,20 @@ from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, serialization, unknown_operation
-from trizone.dynamo.throttling import ThrottledError
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.context import RequestContext
+from trizone.router.http_messages import (
+    NO_REPLY,
+    HttpRequest,
+    HttpResponse,
+    Respond,
+    error_body,
+    plain_response,
+)
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
 from trizone.router.request_records import message_of, tables_of
 from trizone.router.shapes.validation import OperationShape
-from trizone.router.tables.table_description import table_arn
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
@@ -42,49 +48,18 @@ if TYPE_CHECKING:
     from trizone.router.access.guard import Guard, Principal
     from trizone.router.catalog import RouterCatalog
 
-JSON = b"application/x-amz-json-1.0"
-TEXT = b"text/plain"
 REPLANS_MAX = 4
 SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of children with each plan
 REQUEST_ID_LENGTH = 52  # as on DynamoDB
 FIRST_NUMBER = 1_000_000_000
 """The first request number. It keeps ids at a fixed length for a long time without padding."""
-NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
+
 
 _log = logging.getLogger(__name__)
 
 
-class HttpRequest(msgspec.Struct):
-    """An HTTP request with its complete, decompressed body. Header names are in lower case.
-
-    `sent` is the raw body if it differs from `body`. `address` is the client's, or "". `secure` means HTTPS.
-    """
-
-    method: bytes
-    target: bytes
-    headers: Mapping[bytes, bytes]
-    body: bytes
-    sent: bytes | None = None
-    address: str = ""
-    secure: bool = False
-
-
-class HttpResponse(msgspec.Struct):
-    """An HTTP response."""
-
-    status: int
-    body: bytes
-    request_id: str
-    content_type: bytes = JSON
-
-
-NO_REPLY = HttpResponse(0, b"", "")
-"""Closes the connection in place of a response."""
-
 Operation: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
 """The entry point of a file in `operations/`: validates the request and returns a plan. Raises ApiError."""
-
-Respond: TypeAlias = Callable[[HttpResponse], None]
 
 
 class Observer(Protocol):
@@ -175,7 +150,7 @@ class Gateway:
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
             else:
-                respond(_beside_the_api(received, request_id))
+                respond(plain_response(received, request_id))
             return
         journey = _RequestHandler(self, request_id, self._clock.boottime(), respond)
         try:
@@ -469,39 +444,3 @@ _ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 def _base32(data: bytes) -> str:
     number = int.from_bytes(data, "big")
     return "".join(_ALPHABET[(number >> shift) & 31] for shift in range(0, 26 * 5, 5))
-
-
-_WITH_CAPITAL_MESSAGE = frozenset(
-    {
-        "AccessDeniedException",
-        "IdempotentParameterMismatchException",
-        "SerializationException",
-        "TransactionCanceledException",
-        "TransactionInProgressException",
-    }
-)
-
-
-def error_body(error: ApiError, region: str = "us-east-1", account_id: str = DEFAULT_ACCOUNT_ID) -> bytes:
-    """The JSON of an error. As on DynamoDB, the message's key is spelled differently for serialization errors and where
-    the service model says so.
-    """
-    body: dict[str, Any] = {"__type": error.qualified_type}
-    if error.message:
-        body["Message" if error.type in _WITH_CAPITAL_MESSAGE else "message"] = error.message
-    if error.reasons:
-        body["CancellationReasons"] = error.reasons
-    if error.item is not None:
-        body["Item"] = error.item
-    if isinstance(error, ThrottledError):
-        body |= error.reasons_member(table_arn(region, account_id, error.throttle.table))
-    return orjson.dumps(body)
-
-
-def _beside_the_api(received: HttpRequest, request_id: str) -> HttpResponse:
-    """Handle methods other than POST: the health check, an empty body for a CORS preflight, or an error."""
-    if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
-        return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT)
-    if received.method == b"OPTIONS" and b"origin" in received.headers:
-        return HttpResponse(200, b"", request_id, TEXT)
-    return HttpResponse(404, b"" if received.method == b"HEAD" else NOT_FOUND_BODY, request_id, TEXT)

@@ -18,8 +18,8 @@ import httptools
 from trizone.cluster.clock import Clock
 from trizone.dynamo.errors import internal
 from trizone.router.cross_origin import CrossOrigin
-from trizone.router.gateway import NO_REPLY, HttpRequest, HttpResponse, Respond
 from trizone.router.http_bodies import encode, inflate, refusal, too_large
+from trizone.router.http_messages import NO_REPLY, HttpRequest, HttpResponse, Respond
 from trizone.router.limits import Limits, client_of
 
 _log = logging.getLogger(__name__)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from trizone.dynamo.checksum import crc32
 from trizone.router.content_coding import COMPRESSED_SIZE_MIN, accepted_coding, compress, decompress
-from trizone.router.gateway import HttpResponse
+from trizone.router.http_messages import HttpResponse
 
 REASONS = {
     200: b"OK",

@@ -25,7 +25,8 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.update import apply_update
 from trizone.dynamo.values import canonical_item, dump, load
-from trizone.router.gateway import Gateway, HttpRequest, HttpResponse
+from trizone.router.gateway import Gateway
+from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.router.operations import REGISTRY
 from trizone.router.shapes.model import targets
 

@@ -12,7 +12,8 @@ from tests.unit.router_fakes import ManualClock
 from tests.unit.router_http import Client, post
 from trizone.cluster.random_source import SeededRandom
 from trizone.router.context import RequestContext
-from trizone.router.gateway import Gateway, HttpRequest, HttpResponse
+from trizone.router.gateway import Gateway
+from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.router.plan import Immediate, Plan
 from trizone.router.shapes.model import model, targets
 

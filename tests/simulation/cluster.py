@@ -32,7 +32,7 @@ from trizone.cluster.objects.memory import MemoryObjectStorage
 from trizone.cluster.random_source import SeededRandom
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
-from trizone.router.gateway import HttpRequest, HttpResponse
+from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.router.service import Router
 from trizone.storagenode.log.errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode

@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from tests.simulation.snapshot_cluster import SnapshotCluster, run
-from trizone.router.gateway import HttpRequest, HttpResponse
+from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
 

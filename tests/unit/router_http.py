@@ -10,8 +10,8 @@ from typing import Any, cast
 import orjson
 
 from tests.unit.router_fakes import ManualClock
-from trizone.router.gateway import HttpRequest, HttpResponse, Respond
 from trizone.router.http import HttpConnection, HttpServer
+from trizone.router.http_messages import HttpRequest, HttpResponse, Respond
 
 
 @dataclass

@@ -19,8 +19,8 @@ from trizone.cluster.clock import SystemClock
 from trizone.cluster.https import HttpsContext, TlsError
 from trizone.cluster.listener import Listener, bind
 from trizone.cluster.tls import TlsFiles
-from trizone.router.gateway import HttpRequest, HttpResponse, Respond
 from trizone.router.http import HttpServer
+from trizone.router.http_messages import HttpRequest, HttpResponse, Respond
 
 HEADERS_MAX = 1_024
 
