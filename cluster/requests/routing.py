@@ -83,7 +83,7 @@ class SentVersions:
     any_replica: bool = False
 
 
-class Load(Protocol):
+class LaneLoad(Protocol):
     """A node's outstanding requests from this process."""
 
     @property
@@ -122,7 +122,7 @@ class Routes:
         ring = nodes[start:] + nodes[:start]
         return next((node for node in ring if not self._avoided(partition.id, node, now)), ring[0])
 
-    def any_node(self, partition: Partition, loads: Mapping[int, Load], now: float) -> int:
+    def any_node(self, partition: Partition, loads: Mapping[int, LaneLoad], now: float) -> int:
         """The node for a request that any replica can serve. `loads` has the nodes with an open stream.
 
         The leader's node is preferred unless it is much busier than the others. Leaders are spread over all nodes, so
@@ -135,7 +135,7 @@ class Routes:
             return leader
         return self._idlest(partition, leader, len(load.unanswered), loads, now)
 
-    def _idlest(self, partition: Partition, leader: int, owed: int, loads: Mapping[int, Load], now: float) -> int:
+    def _idlest(self, partition: Partition, leader: int, owed: int, loads: Mapping[int, LaneLoad], now: float) -> int:
         """The node with the fewest outstanding requests, unless the leader's has only slightly more."""
         best, least = leader, owed
         for place in partition.replicas:

@@ -11,7 +11,7 @@ from trizone.storagenode.capacity.sampling import KeySampler
 from trizone.storagenode.capacity.usage import Units
 
 
-class Gate:
+class CapacityGate:
     """`buckets` maps each bucket to the failure that it causes, and ends with the partition's own.
 
     It is empty without throttling. `on_use` is called at the first use after each report.

@@ -13,7 +13,7 @@ from random import Random
 from trizone.cluster.cost import page_units
 from trizone.cluster.wire import admission_pb2, storage_pb2
 from trizone.storagenode.capacity.buckets import Bucket
-from trizone.storagenode.capacity.gate import Gate
+from trizone.storagenode.capacity.gate import CapacityGate
 from trizone.storagenode.capacity.sampling import KeySampler
 from trizone.storagenode.capacity.usage import Usage
 from trizone.storagenode.state.metering import CONDITION_FAILED, CONFLICT, WriteCost, WriteMeter
@@ -30,14 +30,14 @@ class PartitionMeter(WriteMeter):
         now: Callable[[], float],
         random: Random,
         on_use: Callable[[PartitionMeter], None],
-        index_gate: Callable[[int, bytes], Gate | None],
+        index_gate: Callable[[int, bytes], CapacityGate | None],
     ) -> None:
         self.partition, self.table, self.usage = partition, table, usage
         self._now = now
         self._index_gate = index_gate
         self._throttled_keys = KeySampler(random)
-        self.reads = Gate(usage.reads, self._throttled_keys, now, random, lambda: on_use(self))
-        self.writes = Gate(usage.writes, self._throttled_keys, now, random, lambda: on_use(self))
+        self.reads = CapacityGate(usage.reads, self._throttled_keys, now, random, lambda: on_use(self))
+        self.writes = CapacityGate(usage.writes, self._throttled_keys, now, random, lambda: on_use(self))
         self._page_units = 1.0
 
     def admit_page(self, query: storage_pb2.Query) -> storage_pb2.Failure | None:
@@ -129,7 +129,7 @@ class PartitionMeter(WriteMeter):
             throttled=self._throttled_keys.report(quota),
         )
 
-    def _charges(self, costs: Sequence[WriteCost]) -> list[tuple[Gate, bytes, float]]:
+    def _charges(self, costs: Sequence[WriteCost]) -> list[tuple[CapacityGate, bytes, float]]:
         """Each gate that the writes pass, with the row key and the units. The table comes before its indexes."""
         charges = []
         for cost in costs:
@@ -140,7 +140,7 @@ class PartitionMeter(WriteMeter):
         return charges
 
 
-def _spend(charges: list[tuple[Gate, bytes, float]], now: float) -> None:
+def _spend(charges: list[tuple[CapacityGate, bytes, float]], now: float) -> None:
     for gate, _, units in charges:
         for bucket in gate.buckets:
             bucket.spend(units, now)

@@ -16,7 +16,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle
 from trizone.dynamo.throughput_limits import Limit
 from trizone.storagenode.capacity.buckets import Bucket
-from trizone.storagenode.capacity.gate import Gate
+from trizone.storagenode.capacity.gate import CapacityGate
 from trizone.storagenode.capacity.meter import PartitionMeter
 from trizone.storagenode.capacity.usage import Usage
 
@@ -142,7 +142,7 @@ class Meters:
             gate.own = self._bucket(gate.own, self._policy.partition_limit(direction), name, share)
             gate.buckets = {**limits.shared[direction], gate.own: limits.hot_partition[direction]}
 
-    def _index_gate(self, table: int, key: bytes) -> Gate | None:
+    def _index_gate(self, table: int, key: bytes) -> CapacityGate | None:
         try:
             return self.of(self._topology.partition_for(table, key).id, table).writes
         except LookupError:

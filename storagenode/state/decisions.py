@@ -26,8 +26,6 @@ class Answer(msgspec.Struct, frozen=True):
 
     reply: Result | storage_pb2.Failure
     after: int
-    joined: bool = False
-    """The reply belongs to an earlier attempt that is still in flight."""
     throttled: bool = False
     attempts: tuple[str, ...] = ()
     """The HTTP request ids for which a remembered throttle holds. A client's retry has a new one."""

@@ -121,7 +121,7 @@ class PartitionMachine:
         if joined := self.deduplication.in_flight.get(request.operation_id):
             position_of_first, first = joined
             reply = reply_from(first, request.operation_id) if isinstance(first, WritesCommand) else first
-            return Answer(reply, position_of_first, joined=True)
+            return Answer(reply, position_of_first)
         if (applied_at := self.deduplication.applied.find(request.operation_id)) is not None:
             return Repeat(applied_at)
         if kind == "index_write":

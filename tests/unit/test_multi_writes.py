@@ -83,7 +83,7 @@ def test_each_of_them_is_answered_as_before_when_it_comes_again(leader: Leader, 
             reply = reply_from(commands.decode(leader.log[-1].payload), request.operation_id)
         else:
             assert isinstance(again, Answer)
-            assert (again.joined, again.after) == (True, leader.position)
+            assert again.after == leader.position
             assert isinstance(again.reply, storage_pb2.WriteReply)
             reply = again.reply
         assert reply == storage_pb2.WriteReply(old_size=old_size, new_size=new_size)

@@ -86,7 +86,7 @@ def test_a_retry_is_the_same_request(leader: Leader, applied: bool) -> None:
     else:
         assert isinstance(again, Answer)
         assert again.reply == first.reply
-        assert again.joined
+        assert again.after == leader.position
         assert again.after == leader.position
 
 
