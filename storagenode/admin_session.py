@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 
 from trizone.cluster.admin_client import AdminClient, Updates
@@ -40,32 +41,18 @@ class SessionReports(Protocol):
         ...
 
 
-class SessionHost(Protocol):
-    """What the session needs of its node."""
-
-    clock: Clock
-
-    def take_catalog(self, update: common_pb2.CatalogUpdate) -> None:
-        """Apply a catalog update."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class AdminSession:
     """Keeps one stream to auto-admin's leader. Other members redirect to the leader and close the stream."""
 
     def __init__(
         self,
-        host: SessionHost,
+        clock: Clock,
         reports: SessionReports,
         transport: Transport,
         addresses: Sequence[str],
         interval: float,
     ) -> None:
-        self._host = host
+        self._clock = clock
         self._reports = reports
         self._admin = AdminClient(transport, addresses)
         self._interval = interval
@@ -76,18 +63,20 @@ class AdminSession:
         """Something worth reporting changed: report now rather than at the next interval."""
         self._changed.set()
 
-    async def run(self) -> None:
-        """Report until cancelled."""
+    async def run(self, on_update: Callable[[common_pb2.CatalogUpdate], None]) -> None:
+        """Report, and pass catalog updates to `on_update`, until cancelled."""
         while True:
-            await self._admin.follow(METHOD, self._serve)
-            await self._host.sleep(RECONNECT_SECONDS)
+            await self._admin.follow(METHOD, partial(self._serve, on_update))
+            await asyncio.sleep(RECONNECT_SECONDS)
 
-    async def _serve(self, stream: Stream, updates: Updates) -> None:
+    async def _serve(
+        self, on_update: Callable[[common_pb2.CatalogUpdate], None], stream: Stream, updates: Updates
+    ) -> None:
         reporter = asyncio.ensure_future(self._report(stream))
         ticker = asyncio.ensure_future(self._tick())
         try:
             async for update in updates:
-                self._host.take_catalog(update)
+                on_update(update)
         finally:
             reporter.cancel()
             ticker.cancel()
@@ -95,7 +84,7 @@ class AdminSession:
     async def _tick(self) -> None:
         while True:
             self._changed.set()
-            await self._host.sleep(self._interval)
+            await asyncio.sleep(self._interval)
             self._intervals += 1
 
     async def _report(self, stream: Stream) -> None:
@@ -104,7 +93,7 @@ class AdminSession:
             while True:
                 await self._changed.wait()
                 self._changed.clear()
-                began = self._host.clock.boottime()
+                began = self._clock.boottime()
                 state = self._reports.state()
                 if told is None or self._intervals >= WHOLE_INTERVALS:
                     self._intervals = 0
@@ -116,7 +105,7 @@ class AdminSession:
                 told = state
                 report.supported_level = SUPPORTED_LEVEL
                 await stream.send(report.SerializeToString())
-                await self._host.sleep(min(PAUSES * (self._host.clock.boottime() - began), PAUSE_MAX))
+                await asyncio.sleep(min(PAUSES * (self._clock.boottime() - began), PAUSE_MAX))
         except TransportError as error:
             _log.debug("the session with auto-admin ended: %s", error)
         except Exception:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import split_to_wire
@@ -12,22 +11,14 @@ from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.lease import NEVER
 from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.state.change_readers import INDEX
 
 SCAN_ALWAYS_MAX = 128
 """With at most this many replicas, every report scans all of them."""
 SCAN_SECONDS = 0.9
 """The scan interval with more replicas: just under the default report interval."""
-
-
-class ReplicaHost(Protocol):
-    """The node whose replicas are reported."""
-
-    replicas: Replicas
-    propagation: Propagation
-    clock: Clock
 
 
 def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.ReplicaReport:
@@ -84,8 +75,10 @@ def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object
 class ReplicaReports:
     """Roles and memberships are always current. On a large node, positions and sizes may be `SCAN_SECONDS` old."""
 
-    def __init__(self, host: ReplicaHost) -> None:
-        self._host = host
+    def __init__(self, clock: Clock, replicas: ReplicaDirectory, propagation: Propagation) -> None:
+        self._clock = clock
+        self._replicas = replicas
+        self._propagation = propagation
         self._states: dict[int, object] = {}
         self._reports: dict[int, node_pb2.ReplicaReport] = {}
         self._touched: dict[int, None] = {}
@@ -109,20 +102,20 @@ class ReplicaReports:
         self._refresh()
         wanted = self._states if partitions is None else sorted(partitions & self._states.keys())
         for partition in wanted:
-            if partition not in self._reports and (hosted := self._host.replicas.get(partition)) is not None:
-                self._reports[partition] = replica_report(hosted, self._host.propagation.filled(hosted))
+            if partition not in self._reports and (hosted := self._replicas.get(partition)) is not None:
+                self._reports[partition] = replica_report(hosted, self._propagation.filled(hosted))
         return [self._reports[partition] for partition in wanted if partition in self._reports]
 
     def _refresh(self) -> None:
-        host, now = self._host, self._host.clock.boottime()
+        now = self._clock.boottime()
         touched, self._touched = self._touched, {}
         if len(self._states) <= SCAN_ALWAYS_MAX or now - self._scanned_at >= SCAN_SECONDS:
             self._scanned_at = now
-            touched = dict.fromkeys([*self._states, *[hosted.partition_id for hosted in host.replicas]])
+            touched = dict.fromkeys([*self._states, *[hosted.partition_id for hosted in self._replicas]])
         for partition in touched:
-            if (hosted := host.replicas.get(partition)) is None:
+            if (hosted := self._replicas.get(partition)) is None:
                 self._states.pop(partition, None)
                 self._reports.pop(partition, None)
-            elif (state := replica_state(hosted, host.propagation.filled(hosted))) != self._states.get(partition):
+            elif (state := replica_state(hosted, self._propagation.filled(hosted))) != self._states.get(partition):
                 self._states[partition] = state
                 self._reports.pop(partition, None)

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import node_to_wire
 from trizone.cluster.cpu import CpuUse
 from trizone.cluster.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.storagenode.catalog_view import CatalogView
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replica_reports import ReplicaReports
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.space.disk_space import DiskSpace
 
 HEARD_SECONDS = 1.0
@@ -60,51 +61,46 @@ def ordered_drops(topology: Topology, node: int) -> list[tuple[int, int]]:
     ]
 
 
-class ReportHost(Protocol):
-    """The node that the reports describe."""
-
-    identity: Identity
-    replicas: Replicas
-    propagation: Propagation
-    peers: Peers
-    clock: Clock
-    space: DiskSpace
-    catalog_gap: bool
-    """A catalog update was refused, so the whole catalog must be resent."""
-
-    @property
-    def topology(self) -> Topology:
-        """The newest catalog that the node knows."""
-        ...
-
-    def place(self) -> NodePlace:
-        """The node's identity and addresses."""
-        ...
-
-
 class Reports:
     """Makes a node's reports."""
 
-    def __init__(self, host: ReportHost, cpu: Callable[[], CpuUse] = CpuUse) -> None:
+    def __init__(
+        self,
+        identity: Identity,
+        place: Callable[[], NodePlace],
+        clock: Clock,
+        catalog: CatalogView,
+        space: DiskSpace,
+        peers: Peers,
+        replicas: ReplicaDirectory,
+        propagation: Propagation,
+        cpu: Callable[[], CpuUse] = CpuUse,
+    ) -> None:
         self._cpu = cpu
-        self.replicas = ReplicaReports(host)
-        self._host = host
+        self.replicas = ReplicaReports(clock, replicas, propagation)
+        self._identity = identity
+        self._place = place
+        self._clock = clock
+        self._catalog = catalog
+        self._space = space
+        self._peers = peers
+        self._replicas = replicas
         self._drops: list[tuple[int, int]] = []
         self._drops_of: Topology | None = None  # the catalog that orders them
 
     def report(self, news: ReportDelta | None = None) -> node_pb2.Report:
         """The node's current state. With `news`, it includes only the replicas that changed."""
-        host, cpu = self._host, self._cpu()
+        cpu = self._cpu()
         return node_pb2.Report(
-            cluster_id=host.identity.cluster_id,
-            node=node_to_wire(host.place()),
-            incarnation=host.identity.incarnation,
-            catalog_epoch=0 if host.catalog_gap else host.topology.epoch,
-            catalog_version=0 if host.catalog_gap else host.topology.version,
+            cluster_id=self._identity.cluster_id,
+            node=node_to_wire(self._place()),
+            incarnation=self._identity.incarnation,
+            catalog_epoch=0 if self._catalog.gap else self._catalog.topology.epoch,
+            catalog_version=0 if self._catalog.gap else self._catalog.topology.version,
             pid=os.getpid(),
-            disk_free=host.space.free,
-            trash_bytes=host.space.trash_bytes,
-            short_of_space=host.space.short,
+            disk_free=self._space.free,
+            trash_bytes=self._space.trash_bytes,
+            short_of_space=self._space.short,
             replicas=self.replicas.reports(None if news is None else news.changed),
             partial=news is not None,
             gone=() if news is None else news.gone,
@@ -116,13 +112,13 @@ class Reports:
 
     def state(self) -> NodeState:
         """A value that changes whenever there is something new to report."""
-        host, replicas = self._host, self.replicas.states()
-        disk = host.space.free // DISK_STEP, host.space.trash_bytes // DISK_STEP, host.space.short
-        return NodeState((host.topology.at, host.catalog_gap, disk, self._dropped()), replicas)
+        replicas = self.replicas.states()
+        disk = self._space.free // DISK_STEP, self._space.trash_bytes // DISK_STEP, self._space.short
+        return NodeState((self._catalog.topology.at, self._catalog.gap, disk, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:
         """A report that nothing has changed since the last one."""
-        identity, cpu = self._host.identity, self._cpu()
+        identity, cpu = self._identity, self._cpu()
         record = common_pb2.NodeRecord(node=identity.node)
         return node_pb2.Report(
             cluster_id=identity.cluster_id,
@@ -135,12 +131,14 @@ class Reports:
 
     def _dropped(self) -> list[int]:
         """Replicas that this node was ordered to drop and that are not here, or not any more."""
-        host = self._host
-        if self._drops_of is not host.topology:
-            self._drops_of, self._drops = host.topology, ordered_drops(host.topology, host.identity.node)
-        return [replica for partition, replica in self._drops if not host.replicas.holds(partition, replica)]
+        if self._drops_of is not self._catalog.topology:
+            self._drops_of, self._drops = (
+                self._catalog.topology,
+                ordered_drops(self._catalog.topology, self._identity.node),
+            )
+        return [replica for partition, replica in self._drops if not self._replicas.holds(partition, replica)]
 
     def _heard(self) -> list[int]:
         """Other nodes that have lately answered a beat."""
-        since = self._host.clock.boottime() - HEARD_SECONDS
-        return sorted(node for node, beats in self._host.peers.leads.items() if beats.last_answer_at > since)
+        since = self._clock.boottime() - HEARD_SECONDS
+        return sorted(node for node, beats in self._peers.leads.items() if beats.last_answer_at > since)

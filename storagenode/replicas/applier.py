@@ -7,7 +7,6 @@ therefore accumulate and share one store transaction.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -22,9 +21,7 @@ BACKLOG: Final = 32
 class Applier:
     """Applies one replica at a time, yielding to the event loop in between."""
 
-    def __init__(self, breathe: Callable[[], Awaitable[None]]) -> None:
-        """`breathe` yields to the event loop."""
-        self._breathe = breathe
+    def __init__(self) -> None:
         self._waiting: dict[HostedReplica, None] = {}
         self._urgent: dict[HostedReplica, None] = {}  # a subset of those
         self._wanted = asyncio.Event()
@@ -50,7 +47,7 @@ class Applier:
                 self._timer.cancel()
                 self._timer = None
             while self._waiting:
-                await self._breathe()
+                await asyncio.sleep(0)
                 self._apply(next(iter(self._waiting)))
                 if len(self._waiting) > BACKLOG:
                     for hosted in list(islice(self._urgent, BACKLOG)):

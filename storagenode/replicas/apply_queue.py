@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 
 from trizone.replication.messages import Entry
@@ -46,6 +47,14 @@ class ApplyQueue:
                 raise
         if entries[0].position <= (position := self._store.applied().position):
             self._applied(position)
+
+    async def resume_after(self, seconds: float) -> None:
+        """Try again after a pause, unless the queue was cleared by then."""
+        entries = self.entries
+        await asyncio.sleep(seconds)
+        if self.paused and self.entries is entries:
+            self.paused = False
+            self.flush()
 
     def clear(self) -> None:
         """Discard the entries. They will be reloaded from the log."""

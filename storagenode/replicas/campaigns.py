@@ -5,31 +5,22 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from math import inf
-from typing import Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.replication.deadlines import Deadlines
 from trizone.replication.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
 from trizone.replication.timing import Timing
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PARTITIONS_PER_TURN
-
-
-class CampaignHost(Protocol):
-    """What campaigns need of their node."""
-
-    clock: Clock
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        ...
 
 
 class Campaigns:
     """A replica whose election timeout has passed waits for a slot. It votes for others meanwhile."""
 
-    def __init__(self, host: CampaignHost, lateness: Lateness, timing: Timing) -> None:
-        self._host = host
+    def __init__(self, clock: Clock, replicas: ReplicaDirectory, lateness: Lateness, timing: Timing) -> None:
+        self._clock = clock
+        self._replicas = replicas
         self._lateness = lateness
         self._timing = timing
         self._window = ElectionWindow()
@@ -46,7 +37,7 @@ class Campaigns:
         """Whether many elections wait and this node is winning some. Elections that cannot be won are no surge."""
         if len(self._queued) <= ELECTIONS_AT_ONCE:
             return False
-        return self._host.clock.boottime() - self._won_at < self._timing.election_max
+        return self._clock.boottime() - self._won_at < self._timing.election_max
 
     def watch(self, hosted: HostedReplica) -> None:
         """The replica's deadline or election may have changed. Called for every step of every replica."""
@@ -62,16 +53,16 @@ class Campaigns:
     async def run(self) -> None:
         """Tick replicas and start elections, until cancelled."""
         while True:
-            self._wakes_at = self._turn(self._host.clock.boottime())
+            self._wakes_at = self._turn(self._clock.boottime())
             self._wanted.clear()
-            wait = max(self._wakes_at - self._host.clock.boottime(), 0.001)
+            wait = max(self._wakes_at - self._clock.boottime(), 0.001)
             with suppress(TimeoutError):
                 async with asyncio.timeout(None if wait == inf else wait):
                     await self._wanted.wait()
 
     def _update(self, hosted: HostedReplica) -> None:
         partition, replica = hosted.partition_id, hosted.replica
-        if hosted.dropped and self._host.hosted(partition) not in (None, hosted):
+        if hosted.dropped and self._replicas.get(partition) not in (None, hosted):
             return  # the entries belong to its successor
         deadline = None if hosted.dropped else replica.deadline()
         queued = self._queued.get(partition)
@@ -83,9 +74,9 @@ class Campaigns:
             if self._window.remove(partition) and self._queued:
                 self._wanted.set()
                 if replica.role == "leader":
-                    self._won_at = self._host.clock.boottime()
+                    self._won_at = self._clock.boottime()
         if replica.role == "candidate":
-            self._lateness.asked(partition, replica.epoch, self._host.clock.boottime())
+            self._lateness.asked(partition, replica.epoch, self._clock.boottime())
         leads = replica.role == "leader"
         self._leader_deadlines.set(partition, deadline if leads else None)
         self._timeouts.set(partition, None if leads else deadline)
@@ -105,12 +96,12 @@ class Campaigns:
     def _turn(self, now: float) -> float:
         """Do a bounded part of what is due; returns when the next turn is."""
         extension = self._lateness.extension(now)
-        for hosted in self._replicas(self._leader_deadlines.pop_due(now, PARTITIONS_PER_TURN)):
+        for hosted in self._find(self._leader_deadlines.pop_due(now, PARTITIONS_PER_TURN)):
             hosted.perform(hosted.replica.tick(now))
-        for hosted in self._replicas(self._timeouts.pop_due(now - extension, PARTITIONS_PER_TURN)):
+        for hosted in self._find(self._timeouts.pop_due(now - extension, PARTITIONS_PER_TURN)):
             self._enqueue(hosted)
         self._window.expire(now - extension - self._timing.election_min)
-        admitted = self._replicas(self._window.admit(now))
+        admitted = self._find(self._window.admit(now))
         for hosted in admitted:
             *_, deadline = self._queued.pop(hosted.partition_id)
             hosted.perform(hosted.replica.elections.stand(now) if deadline is None else hosted.replica.tick(now))
@@ -119,5 +110,5 @@ class Campaigns:
         recheck = now + self._timing.beat if extension or self._queued else inf
         return min(recheck, self._leader_deadlines.earliest(), self._timeouts.earliest() + extension)
 
-    def _replicas(self, partitions: list[int]) -> list[HostedReplica]:
-        return [hosted for hosted in map(self._host.hosted, partitions) if hosted is not None]
+    def _find(self, partitions: list[int]) -> list[HostedReplica]:
+        return [hosted for hosted in map(self._replicas.get, partitions) if hosted is not None]

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from itertools import islice
-from typing import Protocol
 
 from trizone.cluster.clock import Clock
 from trizone.replication.effects import NOTHING
 from trizone.replication.pacing import ELECTIONS_AT_ONCE
 from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.campaigns import Campaigns
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PARTITIONS_PER_TURN
 from trizone.storagenode.replicas.peers import Peers
@@ -40,45 +41,25 @@ STOP_SECONDS, STOP_SECONDS_MAX = 2.0, 5.0
 STOP_STEP_SECONDS = 0.02
 
 
-class ElectionHost(Protocol):
-    """What the timers need of their node."""
-
-    clock: Clock
-    flusher: Flusher
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        ...
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    def hand_over(self, hosted: HostedReplica) -> int:
-        """Hand over leadership, if there is a successor."""
-        ...
-
-    def hand_over_to(self, hosted: HostedReplica, to: int) -> None:
-        """Hand over leadership to replica `to`."""
-        ...
-
-    def preferred_leader(self, partition: int) -> int:
-        """The replica that should lead, as the catalog says; 0: any."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class ElectionTimers:
     """Drives beats, election timeouts and the replicas' own deadlines."""
 
-    def __init__(self, host: ElectionHost, peers: Peers, timing: Timing) -> None:
-        self._host = host
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: ReplicaDirectory,
+        flusher: Flusher,
+        hand_overs: HandOvers,
+        peers: Peers,
+        timing: Timing,
+    ) -> None:
+        self._clock = clock
+        self._replicas = replicas
+        self._flusher = flusher
+        self._hand_overs = hand_overs
         self._peers = peers
         self._timing = timing
-        self._campaigns = Campaigns(host, peers.lateness, timing)
+        self._campaigns = Campaigns(clock, replicas, peers.lateness, timing)
         self._beat_wanted = asyncio.Event()
         self._led: dict[int, tuple[int, float]] = {}  # by partition: the epoch that is led here, and since when
         self._beats_left = 0  # until the next check of all partitions
@@ -112,17 +93,17 @@ class ElectionTimers:
         while True:
             await self._beat_wanted.wait()
             self._beat_wanted.clear()
-            began = self._host.clock.boottime()
+            began = self._clock.boottime()
             self._peers.beat()
-            await self._host.sleep(min(BEAT_PAUSES * (self._host.clock.boottime() - began), self._timing.beat / 3))
+            await asyncio.sleep(min(BEAT_PAUSES * (self._clock.boottime() - began), self._timing.beat / 3))
 
     async def run_beats(self) -> None:
         """Beat, and look for silent leaders, until cancelled."""
         check, interval = 0, self._timing.beat / CHECKS_PER_BEAT
-        checked_at = beaten_at = self._host.clock.boottime()
+        checked_at = beaten_at = self._clock.boottime()
         while True:
-            await self._host.sleep(interval)
-            now = self._host.clock.boottime()
+            await asyncio.sleep(interval)
+            now = self._clock.boottime()
             self._peers.lateness.timer_fired(now - checked_at - interval, now)
             check, checked_at = check + 1, now
             if check == CHECKS_PER_BEAT or now - beaten_at >= self._timing.beat:
@@ -130,7 +111,7 @@ class ElectionTimers:
                 self._peers.beat()
                 self._check_leaders()
             for partition in self._peers.overdue():
-                if (hosted := self._host.hosted(partition)) is not None:
+                if (hosted := self._replicas.get(partition)) is not None:
                     self._campaigns.leader_silent(hosted)
             if self._postponed and not self._campaigns.surging:
                 postponed, self._postponed = self._postponed, {}
@@ -139,8 +120,8 @@ class ElectionTimers:
 
     def _check_leaders(self) -> None:
         """Step down without a quorum, hand over if the disk hangs, and move a few leaders to their preferred nodes."""
-        now = self._host.clock.boottime()
-        hangs = self._host.flusher.hanging_for() > self._timing.flush_hang + self._peers.lateness.stalled(now)
+        now = self._clock.boottime()
+        hangs = self._flusher.hanging_for() > self._timing.flush_hang + self._peers.lateness.stalled(now)
         if self._campaigns.surging and not hangs:
             return
         self._beats_left -= 1
@@ -152,7 +133,7 @@ class ElectionTimers:
             self._beats_left = 0  # there may be more of them
 
     def _scan(self, now: float, *, hangs: bool) -> None:
-        replicas = list(self._host.hosted_all())
+        replicas = list(self._replicas)
         led = [hosted for hosted in replicas if hosted.replica.role == "leader"]
         self._beats_left = CALM_BEATS
         self._hand_overs_per_beat = max(1, len(replicas) // HAND_OVER_PART)
@@ -161,7 +142,7 @@ class ElectionTimers:
             self._hand_over_next(led)
         elif checked_all:
             self._find_misplaced(led, now)
-            self._rests_until = now + min(SCAN_PAUSES * (self._host.clock.boottime() - now), self._timing.election_min)
+            self._rests_until = now + min(SCAN_PAUSES * (self._clock.boottime() - now), self._timing.election_min)
 
     def _check_quorums(self, led: list[HostedReplica], now: float) -> bool:
         """Whether all were checked: only some step down with each beat. That is safe, as the others have no lease."""
@@ -181,16 +162,16 @@ class ElectionTimers:
         for hosted in staying:
             if room <= 0:
                 return
-            room -= bool(self._host.hand_over(hosted))
+            room -= bool(self._hand_overs.to_any(hosted))
 
     async def hand_over_all(self) -> None:
         """Before a clean stop, hand over all leaders, for as long as peers keep taking over."""
-        led = {hosted: hosted.replica.epoch for hosted in self._host.hosted_all() if hosted.replica.role == "leader"}
-        began = progress_at = now = self._host.clock.boottime()
+        led = {hosted: hosted.replica.epoch for hosted in self._replicas if hosted.replica.role == "leader"}
+        began = progress_at = now = self._clock.boottime()
         while led and now - progress_at < STOP_SECONDS and now - began < STOP_SECONDS_MAX:
             self._hand_over_next(list(led))
-            await self._host.sleep(STOP_STEP_SECONDS)
-            now = self._host.clock.boottime()
+            await asyncio.sleep(STOP_STEP_SECONDS)
+            now = self._clock.boottime()
             if any(hosted.replica.epoch > epoch for hosted, epoch in led.items()):
                 progress_at = now
             led = {
@@ -210,7 +191,7 @@ class ElectionTimers:
     def _unfollowed(self) -> list[HostedReplica]:
         """Leaders that some peer does not follow, such as those of a table that is being created."""
         refused = [each for beats in self._peers.leads.values() for each in islice(beats.refused, PARTITIONS_PER_TURN)]
-        return [hosted for hosted in map(self._host.hosted, refused) if hosted is not None]
+        return [hosted for hosted in map(self._replicas.get, refused) if hosted is not None]
 
     def _find_misplaced(self, led: list[HostedReplica], now: float) -> None:
         before, self._led = self._led, {}
@@ -231,13 +212,13 @@ class ElectionTimers:
             hosted = self._misplaced.popleft()
             unchanged = hosted.serving and hosted.replica.epoch == self._led[hosted.partition_id][0]
             if unchanged and (to := self._successor(hosted, now)):
-                self._host.hand_over_to(hosted, to)
+                self._hand_overs.to(hosted, to)
                 self._handing.append(hosted)
         return count > 0
 
     def _successor(self, hosted: HostedReplica, now: float) -> int:
         """The preferred leader, if that is another replica and can take over; else 0."""
-        to = self._host.preferred_leader(hosted.partition_id)
+        to = self._hand_overs.preferred(hosted.partition_id)
         return to if to not in (0, hosted.replica.replica) and self._can_take_over(hosted, to, now) else 0
 
     def _can_take_over(self, hosted: HostedReplica, to: int, now: float) -> bool:

@@ -78,6 +78,12 @@ class Flusher:
         self._callbacks.append(callback)
         self._wanted.set()
 
+    async def flushed(self) -> None:
+        """Wait until everything handed to the log so far is durable."""
+        durable = asyncio.Event()
+        self.after_flush(durable.set)
+        await durable.wait()
+
     def trim_before(self, segment: int, floor: Callable[[], int], trimmed: Callable[[dict[int, int]], None]) -> None:
         """Trim older segments between two flushes, and pass the result of `NodeLog.forget_before` to `trimmed`.
 

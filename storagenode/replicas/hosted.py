@@ -16,8 +16,8 @@ from trizone.replication.messages import Append, AppendReply, Entry, Message
 from trizone.replication.replica import Replica
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
+from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.damage import NO_DAMAGE
-from trizone.storagenode.replicas.host import Host as Host
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -40,7 +40,8 @@ class HostedReplica:
 
     def __init__(
         self,
-        host: Host[HostedReplica],
+        context: ReplicaContext,
+        events: ReplicaEvents[HostedReplica],
         partition_id: int,
         table_id: int,
         replica: Replica,
@@ -52,11 +53,10 @@ class HostedReplica:
         self.replica = replica
         self.store = store
         self.nodes = nodes
-        self._host = self.events = host
-        self.partition = PartitionMachine(
-            self.store, item_collection_bytes_max=self._host.item_collection_bytes_max, stale=self._host.stale_reads
-        )
-        self.meter = self.partition.items.meter = host.meters.of(partition_id, table_id)
+        self._context = context
+        self.events = events
+        self.partition = context.machine(store)
+        self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
         self.dropped = False
         self.led_epoch = 0  # the last epoch in which it led
@@ -90,17 +90,17 @@ class HostedReplica:
         """Whether the applied state is the newest: no other replica leads, and it has every answered write."""
         self.applying.flush()
         is_whole = self.answers.left_up_to <= self.partition.applied.position
-        return is_whole and self.replica.may_read(self._host.clock.boottime())
+        return is_whole and self.replica.may_read(self._context.clock.boottime())
 
     @property
     def out_of_space(self) -> bool:
         """Whether the log or the store takes no more writes."""
-        return self.applying.paused or self._host.flusher.full
+        return self.applying.paused or self._context.flusher.full
 
     def lose_state(self) -> None:
         """Prepare to replace the store with one rebuilt on this node."""
         self.applying.clear()
-        self.perform(self.replica.snapshots.lose_state(self._host.clock.boottime()))
+        self.perform(self.replica.snapshots.lose_state(self._context.clock.boottime()))
 
     def state_restored(self, parent: PartitionMachine | None = None) -> None:
         """The rebuilt store is in place: resume applying the log. `parent`: the state that it was derived from."""
@@ -112,18 +112,13 @@ class HostedReplica:
         self.steps += 1
         self.applying.clear()
         self.damage = NO_DAMAGE
-        self.partition = PartitionMachine(
-            self.store,
-            item_collection_bytes_max=self._host.item_collection_bytes_max,
-            stale=self._host.stale_reads,
-            parent=parent,
-        )
+        self.partition = self._context.machine(self.store, parent)
         if (birth := self.partition.lineage.birth) is not None:
             self.keys = birth.keys
         self.partition.items.meter = self.meter
-        self._host.changed(self)
+        self.events.changed(self)
         if self.partition.split is not None:
-            self._host.sealed(self)
+            self.events.sealed(self)
 
     @property
     def next_position(self) -> int:
@@ -133,13 +128,13 @@ class HostedReplica:
     def propose_gathered(self) -> None:
         """Propose `payloads` as one group of entries."""
         payloads, self.payloads = self.payloads, []
-        self.perform(self.replica.propose(payloads, self._host.clock.boottime()))
+        self.perform(self.replica.propose(payloads, self._context.clock.boottime()))
 
     def learn(self, table_id: int, nodes: dict[int, int]) -> None:
         """Record replica locations from the catalog. Only the log determines the membership."""
         if table_id != self.table_id:
             self.table_id = table_id
-            self.meter = self.partition.items.meter = self._host.meters.of(self.partition_id, table_id)
+            self.meter = self.partition.items.meter = self._context.meters.of(self.partition_id, table_id)
         self.nodes.update(nodes)
 
     def node_of(self, replica: int) -> int:
@@ -149,7 +144,7 @@ class HostedReplica:
     def drop(self) -> None:
         """Drop the replica. It stops answering and sending."""
         self.dropped = True
-        now = self._host.clock.boottime()
+        now = self._context.clock.boottime()
         self.perform(self.replica.elections.step_down(now))
         self.perform(self.replica.elections.leader_gone(self.replica.epoch, now))
         self._refuse_waiting()
@@ -177,62 +172,59 @@ class HostedReplica:
 
     def step(self, message: Message) -> None:
         """A message from another replica."""
-        self.perform(self.replica.step(message, self._host.clock.boottime()))
+        self.perform(self.replica.step(message, self._context.clock.boottime()))
 
     def step_append(self, append: Append, framed: bytes, reply: Callable[[AppendReply | None], None]) -> None:
         """Process the leader's entries and their wire bytes. `reply` is called once, when the reply may be sent."""
-        effects = self.replica.step(append, self._host.clock.boottime())
+        effects = self.replica.step(append, self._context.clock.boottime())
         answers = [message for message in effects.send_after_flush if isinstance(message, AppendReply)]
         whole = len(effects.append) == len(append.entries)
         self.perform(effects, framed if whole else None)
         if answers:
-            self._host.flusher.after_flush(partial(reply, answers[0]))
+            self._context.flusher.after_flush(partial(reply, answers[0]))
         else:
             reply(None)
 
     def perform(self, effects: Effects, framed: bytes | None = None) -> None:
         """Perform the core's effects in order. `framed`: the encoded `effects.append`, if available."""
-        host = self._host
+        context, events = self._context, self.events
         self.steps += effects is not NOTHING
         if effects.save is not None:
-            host.log.append_hard_state(self.partition_id, effects.save)
+            context.log.append_hard_state(self.partition_id, effects.save)
         if (covered := effects.covered) is not None:
-            log = host.log.restart_partition if covered.restarts else host.log.append_snapshot
+            log = context.log.restart_partition if covered.restarts else context.log.append_snapshot
             log(self.partition_id, covered.epoch, covered.position)
             if covered.restarts and covered.membership.voters:
-                host.log.append_membership(self.partition_id, covered.position, covered.membership.encode())
+                context.log.append_membership(self.partition_id, covered.position, covered.membership.encode())
         if effects.append:
-            host.log.append_entries(self.partition_id, effects.append, framed)
+            context.log.append_entries(self.partition_id, effects.append, framed)
         if effects.membership_changed:
-            self._members_changed()
+            for member in self.replica.membership.members:
+                if member.node:
+                    self.nodes.setdefault(member.replica, member.node)
+            events.members_changed(self)
         for message in effects.send_at_once:
-            host.send(self, message)
+            events.send(self, message)
         for peer in effects.wake_peers:
-            host.wake(self, peer)
+            events.wake(self, peer)
         if effects.append:  # after waking the peers, whose path is slower
             last = effects.append[-1]
-            host.flusher.appended(self, last.position, last.epoch)
+            context.flusher.appended(self, last.position, last.epoch)
         for message in effects.send_after_flush:
             if not isinstance(message, AppendReply):  # those leave with their batch: `step_append`
-                host.flusher.after_flush(partial(host.send, self, message))
+                context.flusher.after_flush(partial(events.send, self, message))
         if effects.apply:
             self._apply(effects.apply)
         if effects.role_changed:
             self._role_changed()
         if effects.load is not None:
-            host.start_work(self._load(*effects.load))
+            context.tasks.start(self._load(*effects.load))
         if effects.install is not None:
-            host.install(self)
+            events.install(self)
         if self.replica.role == "leader" and self.replica.commit != self._commit_told:
             self._commit_told = self.replica.commit
-            host.committed(self)
-        host.watch(self)
-
-    def _members_changed(self) -> None:
-        for member in self.replica.membership.members:
-            if member.node:
-                self.nodes.setdefault(member.replica, member.node)
-        self._host.members_changed(self)
+            events.committed(self)
+        events.watch(self)
 
     def log_flushed(self, position: int, epoch: int) -> None:
         """FlushListener: this replica's log is durable up to `position`."""
@@ -241,9 +233,9 @@ class HostedReplica:
     async def _load(self, first_position: int, last_position: int) -> None:
         """After a restart: committed entries that are not in memory come from the node's own log."""
         try:
-            entries = await self._host.read_log(self.partition_id, first_position, LOAD_BYTES)
+            entries = await self._context.reader.read(self.partition_id, first_position, LOAD_BYTES)
         except LogCorrupt as error:
-            self._host.log_damaged(self, error)
+            self.events.log_damaged(self, error)
             entries = ()
         except LogTrimmed:
             # A snapshot may have come instead of these entries, or an order to drop the replica.
@@ -256,7 +248,7 @@ class HostedReplica:
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
         self.applying.entries += entries
-        if self.replica.role == "leader" and (self._host.short_of_space or self.applying.paused):
+        if self.replica.role == "leader" and (self._context.short_of_space or self.applying.paused):
             self.applying.flush()  # a long apply would block reads, so finish it before replying
         else:
             self.answers.leave_up_to(entries[-1].position)
@@ -264,56 +256,44 @@ class HostedReplica:
             soon = self.replica.role == "leader" and (has_readers or not self.serving)
             if self.partition.observers and not soon:  # its children are prepared
                 soon = any(is_seal(entry.payload) for entry in entries)
-            self._host.apply_later(self, soon=soon)
+            self.events.apply_later(self, soon=soon)
 
     def _write_to_store(self, entries: Sequence[Entry]) -> None:
-        apply_entries(self.partition, entries, self._host.space, leads=self.replica.role == "leader")
+        apply_entries(self.partition, entries, self._context.space, leads=self.replica.role == "leader")
 
     def _cannot_apply(self, error: BaseException) -> None:
         if isinstance(error, StoreBroken):
-            self._host.damaged(self, f"its store cannot be written ({error})", hidden=True)
+            self.events.damaged(self, f"its store cannot be written ({error})", hidden=True)
         elif isinstance(error, StoreFull):
-            self._host.start_work(self._apply_again(self.partition))
+            self._context.tasks.start(self.applying.resume_after(RETRY_SECONDS))
         else:
-            self._host.apply_later(self, soon=True)  # the applier hits the same error and stops the node
-
-    async def _apply_again(self, partition: PartitionMachine) -> None:
-        """Retry applying once the disk has space."""
-        await self._host.sleep(RETRY_SECONDS)
-        if self.partition is partition and self.applying.paused and not self.dropped:
-            self.applying.paused = False
-            self.applying.flush()
+            self.events.apply_later(self, soon=True)  # the applier hits the same error and stops the node
 
     def _applied_to(self, position: int) -> None:
         self.steps += 1
         self.answers.leave_up_to(position)
         self.perform(self.replica.applied_to(position))
         if self.partition.split is not None:
-            self._host.sealed(self)
+            self.events.sealed(self)
         self._propose_schema()
         if self.partition.readers.positions and self.replica.role == "leader":
-            self._host.changed(self)
+            self.events.changed(self)
 
     def _role_changed(self) -> None:
         leads = self.replica.role == "leader"
         if self._was_leader and not leads:
             self._refuse_waiting()
         self._was_leader = leads
-        self._host.role_changed(self)
+        self.events.role_changed(self)
         self._propose_schema()
         if self.partition.readers.positions:
-            self._host.changed(self)
+            self.events.changed(self)
 
     def _refuse_waiting(self) -> None:
         """Refuse pending writes after losing leadership. The router's retry resolves their outcome by operation id."""
         self.payloads.clear()
         self.partition.abandon()
         self.answers.refuse_all(self.refusal(Refusal.NOT_LEADER))
-
-    def replica_on(self, node: int) -> int | None:
-        """The id of the member that `node` holds."""
-        members = self.replica.membership.members
-        return next((member.replica for member in members if self.node_of(member.replica) == node), None)
 
     @property
     def serving(self) -> bool:

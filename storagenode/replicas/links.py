@@ -33,18 +33,8 @@ UNANSWERED_SECONDS = 3.0
 """Reconnect a lane whose batch is unanswered for this long, even if the other lane works, or it stays blocked."""
 
 
-class LinkHost(Protocol):
-    """What a link needs of its node."""
-
-    @property
-    def clock(self) -> Clock:
-        """The node's clock."""
-        ...
-
-    @property
-    def transport(self) -> Transport:
-        """The node's network."""
-        ...
+class LinkListener(Protocol):
+    """Addresses and checks the frames of a link, and receives its events."""
 
     def frame(self, to_node: int) -> replication_pb2.PeerFrame:
         """An empty frame addressed to that node."""
@@ -72,10 +62,6 @@ class LinkHost(Protocol):
 
     def fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
         """Read old entries, then hand them to `PeerLink.fetched`."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
         ...
 
 
@@ -201,11 +187,15 @@ class AppendLane:
 class PeerLink:
     """Everything that this node sends to one other."""
 
-    def __init__(self, host: LinkHost, node: int, address: str, beats: LeaderBeats) -> None:
+    def __init__(
+        self, listener: LinkListener, clock: Clock, transport: Transport, node: int, address: str, beats: LeaderBeats
+    ) -> None:
         self.node = node
         self.address = address
         self.beats = beats
-        self._host = host
+        self._listener = listener
+        self._clock = clock
+        self._transport = transport
         self._live = AppendLane(self, self._collect_live)
         self._bulk = AppendLane(self, self._collect_bulk)
         self._dirty: dict[HostedReplica, int] = {}
@@ -263,7 +253,7 @@ class PeerLink:
             made = hosted.replica.sending.append_for(self._dirty.pop(hosted), room)
             if isinstance(made, Fetch):
                 self._fetching.add(hosted)
-                self._host.fetch(self, hosted, made)
+                self._listener.fetch(self, hosted, made)
             elif made is not None:
                 append = append_to_wire(hosted.partition_id, made)
                 appends.append(append)
@@ -288,13 +278,13 @@ class PeerLink:
 
     def receive(self, frame: replication_pb2.PeerFrame, lane: AppendLane) -> None:
         """An answer on one of the lanes."""
-        if not self._host.accepts(frame):
+        if not self._listener.accepts(frame):
             return
         self._silent_since = None
         if frame.HasField("beat_reply"):
             reply = BeatReply(frame.beat_reply.sequence, frame.beat_reply.unfollowed)
             if unfollowed := self.beats.answered(reply, self.now()):
-                self._host.not_followed(self, unfollowed)
+                self._listener.not_followed(self, unfollowed)
         elif frame.HasField("appended"):
             self._take_answer(frame.appended, lane)
 
@@ -305,13 +295,13 @@ class PeerLink:
         unanswered = dict(carried)
         for appended in answer.appended:
             unanswered.pop(appended.partition, None)
-            if (hosted := self._host.hosted(appended.partition, appended.to_replica)) is not None:
+            if (hosted := self._listener.hosted(appended.partition, appended.to_replica)) is not None:
                 self._fetching.discard(hosted)
                 hosted.step(convert.append_reply_from_wire(appended))
         for partition, (replica, peer) in unanswered.items():
             # The replica is not open there, or not yet. The answer to a beat will say that it does not follow, and ask
             # for another try.
-            if (hosted := self._host.hosted(partition, replica)) is not None:
+            if (hosted := self._listener.hosted(partition, replica)) is not None:
                 self._fetching.discard(hosted)
                 hosted.replica.sending.lane_broken(peer)
 
@@ -319,26 +309,26 @@ class PeerLink:
         """A lane has a new stream: what was in flight on the old one may not have arrived."""
         self._fetched.clear()
         self._fetching.clear()
-        self._host.lane_changed(self)
+        self._listener.lane_changed(self)
         self._live.kick()
 
     def connected(self) -> None:
         """A stream was opened, possibly to a new incarnation of the node."""
         self._silent_since = None
-        self._host.connected(self)
+        self._listener.connected(self)
 
     def now(self) -> float:
         """The node's clock."""
-        return self._host.clock.boottime()
+        return self._clock.boottime()
 
     def frame(self) -> replication_pb2.PeerFrame:
         """An empty frame for that node."""
-        return self._host.frame(self.node)
+        return self._listener.frame(self.node)
 
     async def open(self) -> Stream:
         """A new stream. Raises TransportError."""
-        return await self._host.transport.open_stream(self.address, METHOD)
+        return await self._transport.open_stream(self.address, METHOD)
 
     async def pause(self) -> None:
         """Wait before reconnecting."""
-        await self._host.sleep(RECONNECT_SECONDS)
+        await asyncio.sleep(RECONNECT_SECONDS)

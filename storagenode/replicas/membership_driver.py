@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Iterator
-from typing import Final, Protocol
+from collections.abc import Callable
+from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.topology import Topology
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import CatchUpStatus, TransferLeadership, is_settled, next_step
+from trizone.storagenode.replicas.peers import Peers
 
 LOOK_SECONDS: Final = 0.1
 CALM_SECONDS: Final = 5.0
@@ -24,43 +28,24 @@ LOOK_PAUSES = 50
 _log = logging.getLogger(__name__)
 
 
-class DriverHost(Protocol):
-    """What the driver needs of its node."""
-
-    clock: Clock
-
-    @property
-    def topology(self) -> Topology:
-        """The newest catalog that the node knows."""
-        ...
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    @property
-    def elections_won(self) -> int:
-        """How often a replica here became leader."""
-        ...
-
-    def last_heard(self, node: int) -> float:
-        """When that node last answered a beat."""
-        ...
-
-    def hand_over_to(self, hosted: HostedReplica, to: int) -> None:
-        """Hand over leadership to replica `to`."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class MembershipDriver:
     """Periodically checks every partition led here."""
 
-    def __init__(self, host: DriverHost) -> None:
-        self._host = host
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: ReplicaDirectory,
+        peers: Peers,
+        hand_overs: HandOvers,
+        topology: Callable[[], Topology],
+        elections_won: Callable[[], int],
+    ) -> None:
+        self._clock = clock
+        self._replicas = replicas
+        self._peers = peers
+        self._hand_overs = hand_overs
+        self._topology = topology
+        self._elections_won = elections_won
         self._handed_over_at: dict[int, float] = {}
         self._settled: dict[int, tuple[int, int]] = {}
         """By partition: the record version and membership version that are known to match."""
@@ -70,25 +55,25 @@ class MembershipDriver:
         """Take steps until cancelled."""
         calm_until, seen = 0.0, (0, 0, 0)
         while True:
-            await self._host.sleep(LOOK_SECONDS)
-            now, topology = self._host.clock.boottime(), self._host.topology
-            found = topology.epoch, topology.version, self._host.elections_won
+            await asyncio.sleep(LOOK_SECONDS)
+            now, topology = self._clock.boottime(), self._topology()
+            found = topology.epoch, topology.version, self._elections_won()
             if now < calm_until and seen == found:
                 continue
             seen = found
-            led = [hosted for hosted in self._host.hosted_all() if hosted.replica.role == "leader"]
+            led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
             # A list, so that every partition is checked without short-circuiting.
             settled = [self.look(hosted) for hosted in led]
             calm_until = now + CALM_SECONDS if all(settled) else 0.0
-            if (rest := LOOK_PAUSES * (self._host.clock.boottime() - now) - LOOK_SECONDS) > 0:
-                await self._host.sleep(min(rest, CALM_SECONDS))
+            if (rest := LOOK_PAUSES * (self._clock.boottime() - now) - LOOK_SECONDS) > 0:
+                await asyncio.sleep(min(rest, CALM_SECONDS))
 
     def look(self, hosted: HostedReplica) -> bool:
         """Take the partition's next step, if any. Returns whether no work remains."""
-        record = self._host.topology.partition(hosted.partition_id)
+        record = self._topology().partition(hosted.partition_id)
         if record is None:
             return True
-        replica, now = hosted.replica, self._host.clock.boottime()
+        replica, now = hosted.replica, self._clock.boottime()
         if self._settled.get(hosted.partition_id) == (record.version, replica.membership.version):
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
@@ -102,7 +87,7 @@ class MembershipDriver:
                 replica.replica,
                 replica.last_position,
                 lambda peer: replica.match_of(peer) or 0,
-                lambda peer: now - self._host.last_heard(hosted.node_of(peer)) < ANSWERS_SECONDS,
+                lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < ANSWERS_SECONDS,
             ),
         )
         if step is None:
@@ -112,7 +97,7 @@ class MembershipDriver:
         if isinstance(step, TransferLeadership):
             if now - self._handed_over_at.get(hosted.partition_id, float("-inf")) >= HAND_OVERS_SECONDS:
                 self._handed_over_at[hosted.partition_id] = now
-                self._host.hand_over_to(hosted, step.replica)
+                self._hand_overs.to(hosted, step.replica)
             return False
         try:
             effects = replica.reconfiguration.change(step, now)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import asyncio
 from functools import partial
 from random import Random
-from typing import Protocol
 
 from trizone.cluster import convert
 from trizone.cluster.clock import Clock
@@ -15,50 +14,20 @@ from trizone.cluster.transport import Stream, Transport
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.effects import Fetch
 from trizone.replication.heartbeats import Beat, FollowerBeats, LeaderBeats
+from trizone.replication.lease import NEVER
 from trizone.replication.messages import AppendReply, Message
 from trizone.replication.pacing import Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
+from trizone.storagenode.tasks import Tasks
 
 INCARNATION_SHIFT = 32
 EARLY_VOTES_MAX = 1024
-
-
-class PeersHost(Protocol):
-    """What the peers need of their node."""
-
-    @property
-    def clock(self) -> Clock:
-        """The node's clock."""
-        ...
-
-    @property
-    def transport(self) -> Transport:
-        """The node's network."""
-        ...
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        ...
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    def start_link(self, link: PeerLink) -> Callable[[], None]:
-        """Run a link; call what this returns to end it."""
-        ...
-
-    def fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
-        """Read old entries, then hand them to `PeerLink.fetched`."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
 
 
 class Outbox:
@@ -103,7 +72,17 @@ class InboundBatch:
 class Peers:
     """All other nodes of the cluster. `leads` and `follows` hold the heartbeat state that replicas read."""
 
-    def __init__(self, host: PeersHost, identity: Identity, timing: Timing, random: Random) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        transport: Transport,
+        tasks: Tasks,
+        replicas: ReplicaDirectory,
+        fetcher: EntryFetcher,
+        identity: Identity,
+        timing: Timing,
+        random: Random,
+    ) -> None:
         self.leads: dict[int, LeaderBeats] = {}
         self.follows: dict[int, FollowerBeats] = {}
         self.lateness = Lateness(timing)
@@ -111,12 +90,16 @@ class Peers:
         """What this node's frames say about its disk."""
         self.short_nodes: set[int] = set()
         """The peers whose last frame said that their disk is short of space."""
-        self._host = host
+        self._clock = clock
+        self._transport = transport
+        self._tasks = tasks
+        self._replicas = replicas
+        self._fetcher = fetcher
         self._identity = identity
         self._timing = timing
         self._random = random
         self._links: dict[int, PeerLink] = {}
-        self._ends: dict[int, Callable[[], None]] = {}
+        self._running: dict[int, asyncio.Task[None] | None] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
         self._early_votes: dict[int, list[Message]] = {}
@@ -134,46 +117,46 @@ class Peers:
         if place.id not in self.leads:
             self.leads[place.id] = LeaderBeats(self._identity.incarnation << INCARNATION_SHIFT)
             self.follows[place.id] = FollowerBeats(self._timing, self._random)
-        link = PeerLink(self, place.id, place.address, self.leads[place.id])
+        link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id])
         self._links[place.id] = link
-        self._ends[place.id] = self._host.start_link(link)
+        self._running[place.id] = self._tasks.start(link.run())
 
     def forget(self, node: int) -> None:
         """Close the link to this node. Lease promises in both directions are kept."""
         self._links.pop(node, None)
         self.short_nodes.discard(node)
-        if (end := self._ends.pop(node, None)) is not None:
-            end()
+        if (task := self._running.pop(node, None)) is not None:
+            task.cancel()
 
     def link(self, node: int) -> PeerLink | None:
         """The link to this node."""
         return self._links.get(node)
 
+    def last_heard(self, node: int) -> float:
+        """When that node last answered a beat."""
+        beats = self.leads.get(node)
+        return NEVER if beats is None else beats.last_answer_at
+
+    def address_of(self, node: int) -> str | None:
+        """Where that node listens."""
+        link = self.link(node)
+        return None if link is None else link.address
+
     # --- what this node leads and follows ---
 
     def beat(self) -> None:
         """Send every peer a heartbeat."""
-        stalled = self.lateness.stalled(self._host.clock.boottime())
+        stalled = self.lateness.stalled(self._clock.boottime())
         for link in self._links.values():
             link.beat(stalled)
 
     def overdue(self) -> list[int]:
         """Partitions whose leader has been silent for their election timeout."""
-        now = self._host.clock.boottime()
+        now = self._clock.boottime()
         due_by = now - self.lateness.extension(now)
         return [partition for beats in self.follows.values() for partition in beats.overdue(due_by)]
 
-    # --- LinkHost ---
-
-    @property
-    def clock(self) -> Clock:
-        """The node's clock."""
-        return self._host.clock
-
-    @property
-    def transport(self) -> Transport:
-        """The node's network."""
-        return self._host.transport
+    # --- LinkListener ---
 
     def frame(self, to_node: int) -> replication_pb2.PeerFrame:
         """An empty frame addressed to that node."""
@@ -204,12 +187,12 @@ class Peers:
 
     def hosted(self, partition: int, replica: int) -> HostedReplica | None:
         """The replica on this node, if it is here under this id."""
-        hosted = self._host.hosted(partition)
+        hosted = self._replicas.get(partition)
         return hosted if hosted is not None and hosted.replica.replica == replica else None
 
     def fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
         """Read old entries, then hand them to `PeerLink.fetched`."""
-        self._host.fetch(link, hosted, fetch)
+        self._fetcher.fetch(link, hosted, fetch)
 
     def connected(self, link: PeerLink) -> None:
         """A new stream may lead to a new incarnation of the node."""
@@ -217,22 +200,18 @@ class Peers:
 
     def lane_changed(self, link: PeerLink) -> None:
         """A lane reconnected. Treat all unacknowledged entries as lost."""
-        for hosted in self._host.hosted_all():
-            if hosted.replica.role == "leader" and (peer := hosted.replica_on(link.node)) is not None:
+        for hosted in self._replicas:
+            if hosted.replica.role == "leader" and (peer := replica_on(hosted, link.node)) is not None:
                 hosted.replica.sending.lane_broken(peer)
                 link.wake(hosted, peer)
 
     def not_followed(self, link: PeerLink, partitions: tuple[int, ...]) -> None:
         """That node answered a beat without following these partitions of ours."""
         for partition in partitions:
-            hosted = self._host.hosted(partition)
-            peer = None if hosted is None or link.is_queued(hosted) else hosted.replica_on(link.node)
+            hosted = self._replicas.get(partition)
+            peer = None if hosted is None or link.is_queued(hosted) else replica_on(hosted, link.node)
             if hosted is not None and peer is not None:
                 hosted.perform(hosted.replica.sending.not_followed(peer))
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        await self._host.sleep(seconds)
 
     # --- frames that arrive ---
 
@@ -249,7 +228,7 @@ class Peers:
                     self._take_beat(frame, outbox)
                 elif content == "votes":
                     self._take_votes(frame.votes, frame.from_node)
-                    await self._host.sleep(0)  # more frames may be buffered
+                    await asyncio.sleep(0)  # more frames may be buffered
         finally:
             outbox.close()
 
@@ -268,30 +247,30 @@ class Peers:
         if beats is None:
             return
         beat = Beat(frame.beat.sequence, frame.beat.enrolled, frame.beat.commits)
-        received = beats.receive(beat, self._host.clock.boottime(), self._follows)
+        received = beats.receive(beat, self._clock.boottime(), self._follows)
         reply = self.frame(frame.from_node)
         reply.beat_reply.sequence = received.reply.sequence
         reply.beat_reply.unfollowed = received.reply.unfollowed
         outbox.push(reply)
         for partition, epoch, position in received.commits:
-            if (hosted := self._host.hosted(partition)) is not None and position > hosted.replica.commit:
+            if (hosted := self._replicas.get(partition)) is not None and position > hosted.replica.commit:
                 hosted.perform(hosted.replica.commit_heard(position, epoch))
         for partition, epoch in received.withdrawn:
-            if (hosted := self._host.hosted(partition)) is not None:
-                hosted.perform(hosted.replica.elections.leader_gone(epoch, self._host.clock.boottime()))
+            if (hosted := self._replicas.get(partition)) is not None:
+                hosted.perform(hosted.replica.elections.leader_gone(epoch, self._clock.boottime()))
 
     def _take_votes(self, votes: replication_pb2.Votes, node: int) -> None:
         for request in votes.requests:
             self._step(request.partition, convert.vote_request_from_wire(request), node)
         for reply in votes.replies:
             if not reply.pre:
-                self.lateness.answered(reply.partition, reply.epoch, self._host.clock.boottime())
+                self.lateness.answered(reply.partition, reply.epoch, self._clock.boottime())
             self._step(reply.partition, convert.vote_reply_from_wire(reply), node)
         for order in votes.hand_overs:
             self._step(order.partition, convert.hand_over_from_wire(order), node)
 
     def _step(self, partition: int, message: Message, node: int) -> None:
-        hosted = self._host.hosted(partition)
+        hosted = self._replicas.get(partition)
         if hosted is not None:
             hosted.nodes[message.sender] = node
             hosted.step(message)
@@ -305,5 +284,11 @@ class Peers:
             hosted.step(message)
 
     def _follows(self, partition: int, epoch: int) -> bool:
-        hosted = self._host.hosted(partition)
+        hosted = self._replicas.get(partition)
         return hosted is not None and hosted.replica.follows(epoch)
+
+
+def replica_on(hosted: HostedReplica, node: int) -> int | None:
+    """The id of the partition's member that `node` holds."""
+    members = hosted.replica.membership.members
+    return next((member.replica for member in members if hosted.node_of(member.replica) == node), None)

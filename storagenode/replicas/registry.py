@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -25,7 +25,9 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.replicas.hosted import Host, HostedReplica
+from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.snapshots.folder import SnapshotFolder
@@ -66,11 +68,13 @@ class ChildLog:
 
 
 class Replicas:
-    """All replicas on one node, by partition."""
+    """Opens and drops the replicas in a node's directory."""
 
     def __init__(
         self,
-        host: Host[HostedReplica],
+        directory: ReplicaDirectory,
+        context: ReplicaContext,
+        events: ReplicaEvents[HostedReplica],
         node: int,
         stores: Stores,
         snapshots: SnapshotFolder,
@@ -78,8 +82,12 @@ class Replicas:
         peers: Peers,
         timing: Timing,
         random: Random,
+        before_drop: Callable[[], Awaitable[object]],
     ) -> None:
-        self._host = host
+        """`before_drop` is awaited before a replica is dropped."""
+        self._directory = directory
+        self._context = context
+        self._events = events
         self._node = node
         self._stores = stores
         self._snapshots = snapshots
@@ -87,19 +95,9 @@ class Replicas:
         self._peers = peers
         self._timing = timing
         self._random = random
-        self._hosted: dict[int, HostedReplica] = {}
-        self._changing: dict[int, int] = {}
-        """Partition → replica that is just being opened or dropped."""
+        self._hosted, self._changing = directory.open, directory.changing
         self._topology = Topology()
-        self.before_drop: Callable[[], Awaitable[object]] = _at_once
-        """Awaited before a replica is dropped."""
-
-    def __iter__(self) -> Iterator[HostedReplica]:
-        return iter(list(self._hosted.values()))
-
-    def get(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        return self._hosted.get(partition)
+        self._before_drop = before_drop
 
     # --- from disk ---
 
@@ -125,7 +123,7 @@ class Replicas:
     def finish_drops(self, orders: Iterable[tuple[int, int]]) -> None:
         """Remove the files of each (partition, replica) whose drop a crash interrupted. Blocks."""
         for partition, replica in orders:
-            if not self.holds(partition, replica):
+            if not self._directory.holds(partition, replica):
                 self._remove_files(partition, replica)
 
     def _remove_files(self, partition: int, replica: int) -> None:
@@ -156,10 +154,10 @@ class Replicas:
             return
         if hosted is not None and _is_to_go(hosted, partition, place):
             self._changing[partition.id] = hosted.replica.replica
-            self._host.start_work(self._drop(hosted))
+            self._context.tasks.start(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
-            self._host.start_work(self._open(partition, place, topology))
+            self._context.tasks.start(self._open(partition, place, topology))
 
     def follow_again(self, partitions: Iterable[int]) -> None:
         """As `follow`, with the newest records of these partitions."""
@@ -182,11 +180,6 @@ class Replicas:
         places = [place for place in partition.replicas if place.node == self._node]
         return max(places, key=lambda place: place.replica, default=None)
 
-    def holds(self, partition: int, replica: int) -> bool:
-        """Whether this very replica is here, or is just being opened or dropped."""
-        hosted = self._hosted.get(partition)
-        return self._changing.get(partition) == replica or (hosted is not None and hosted.replica.replica == replica)
-
     def _changed(self, partition_id: int) -> None:
         """An open or drop has finished. Check the catalog again for newer orders."""
         del self._changing[partition_id]
@@ -195,7 +188,7 @@ class Replicas:
 
     async def open_child(self, child: ChildLog) -> None:
         """Open a child of a sealed replica, without a state. Does nothing if the disk is full or it is there."""
-        partition, log = child.partition, self._host.log
+        partition, log = child.partition, self._context.log
         if partition in self._hosted or partition in self._changing:
             return
         self._changing[partition] = child.replica
@@ -209,15 +202,13 @@ class Replicas:
             origin = _Origin(child.membership, child.hard_state, summary, is_new=True)
             hosted = self._add(partition, child.replica, self._topology.partition(partition), origin, store)
             self._peers.opened(hosted)
-            self._host.role_changed(hosted)
+            self._events.role_changed(hosted)
         self._changed(partition)
 
     async def _flushed(self, store: Store) -> None:
         """Wait for the records of a new replica. If the node stops first, close its store."""
-        durable = asyncio.Event()
-        self._host.flusher.after_flush(durable.set)
         try:
-            await durable.wait()
+            await self._context.flusher.flushed()
         except asyncio.CancelledError:
             store.close()
             raise
@@ -227,10 +218,10 @@ class Replicas:
         membership = _founders(partition) if founds else UNKNOWN
         store = MemoryStore() if place.log_only else await self._opened(partition.id, place.replica)
         if store is None:
-            await self._host.sleep(RETRY_SECONDS)
+            await asyncio.sleep(RETRY_SECONDS)
             self._changed(partition.id)  # tries again, unless the catalog has withdrawn the replica
             return
-        log = self._host.log
+        log = self._context.log
         log.open_partition(partition.id, place.replica)
         if founds:
             log.append_membership(partition.id, 0, membership.encode())
@@ -241,8 +232,8 @@ class Replicas:
             hosted.want_schema(table)
         self._peers.opened(hosted)
         if founds and partition.preferred_leader in (0, place.replica):
-            hosted.perform(hosted.replica.elections.stand(self._host.clock.boottime()))
-        self._host.role_changed(hosted)
+            hosted.perform(hosted.replica.elections.stand(self._context.clock.boottime()))
+        self._events.role_changed(hosted)
         self._changed(partition.id)
 
     def _create_store(self, partition: int, replica: int) -> Store:
@@ -261,7 +252,7 @@ class Replicas:
         except (OSError, StoreFull) as error:
             if not is_out_of_space(error):
                 raise
-            self._host.space.write_failed(error)
+            self._context.space.write_failed(error)
             return None
         if applied := store.applied().position:
             store.close()
@@ -273,15 +264,15 @@ class Replicas:
 
     async def _drop(self, hosted: HostedReplica) -> None:
         # Persist the order first. Otherwise, after a crash, the older catalog would reopen the replica.
-        await self.before_drop()
+        await self._before_drop()
         await self._drop_unlisted_children(hosted)
         del self._hosted[hosted.partition_id]
         hosted.drop()
-        self._host.log.drop_partition(hosted.partition_id, hosted.replica.replica)
+        self._context.log.drop_partition(hosted.partition_id, hosted.replica.replica)
         durable = asyncio.Event()
-        self._host.flusher.after_flush(durable.set)
+        self._context.flusher.after_flush(durable.set)
         # A full log waits for the very space that the files hold. After a crash the saved order repeats the drop.
-        while not (durable.is_set() or self._host.flusher.full):
+        while not (durable.is_set() or self._context.flusher.full):
             with suppress(TimeoutError):
                 async with asyncio.timeout(RETRY_SECONDS):
                     await durable.wait()
@@ -289,7 +280,7 @@ class Replicas:
         if not hosted.replica.log_only:
             await self._executor.run(partial(self._remove_files, hosted.partition_id, hosted.replica.replica))
         await durable.wait()
-        self._host.role_changed(hosted)
+        self._events.role_changed(hosted)
         self._changed(hosted.partition_id)
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
@@ -299,8 +290,8 @@ class Replicas:
             return
         split = parent.partition.split or record.split
         for partition in () if split is None else split.children:
-            while partition in self._changing:
-                await self._host.sleep(RETRY_SECONDS)
+            while partition in self._changing:  # noqa: ASYNC110  too rare for an event
+                await asyncio.sleep(RETRY_SECONDS)
             if (child := self._hosted.get(partition)) is not None:
                 self._changing[partition] = child.replica.replica
                 await self._drop(child)
@@ -310,7 +301,7 @@ class Replicas:
     ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node
-        now = self._host.clock.boottime()
+        now = self._context.clock.boottime()
         replica = Replica(
             replica=replica_id,
             membership=origin.membership,
@@ -327,17 +318,12 @@ class Replicas:
         for member in replica.membership.members:
             nodes.setdefault(member.replica, member.node)
         table_id = 0 if partition is None else partition.table
-        hosted = HostedReplica(self._host, partition_id, table_id, replica, store, nodes)
+        hosted = HostedReplica(self._context, self._events, partition_id, table_id, replica, store, nodes)
         if partition is not None:
             hosted.keys = partition.keys
         self._hosted[partition_id] = hosted
-        self._host.watch(hosted)
+        self._events.watch(hosted)
         return hosted
-
-    def close(self) -> None:
-        """Close every store without syncing."""
-        for hosted in self._hosted.values():
-            hosted.store.close()
 
     def sync(self) -> None:
         """Make every store durable. Blocks. Raises StoreBroken."""
@@ -347,10 +333,6 @@ class Replicas:
             except StoreError as error:
                 hosted.store.close()
                 raise discard_unsynced(self._stores, hosted.partition_id, hosted.replica.replica, error) from error
-
-
-async def _at_once() -> None:
-    """The default `before_drop`, which does nothing."""
 
 
 def _is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:

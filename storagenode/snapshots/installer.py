@@ -9,21 +9,23 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from collections.abc import Coroutine
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Final
 
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.transport import Transport, TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import Membership
+from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.manifest import Manifest, decode_manifest
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.store import Restoration, StoreError
+from trizone.storagenode.tasks import Tasks
 
 CALL_SECONDS: Final = 5.0
 AGAIN_SECONDS: Final = 0.5
@@ -38,27 +40,6 @@ RETRY_SECONDS: Final = 5.0
 
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
-
-
-class InstallerHost(Protocol):
-    """What the installer needs of its node."""
-
-    @property
-    def transport(self) -> Transport:
-        """The node's network."""
-        ...
-
-    def address_of(self, node: int) -> str | None:
-        """Where that node listens."""
-        ...
-
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        """Run `work` in the background; its failure stops the node."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
 
 
 class _Incoming:
@@ -79,18 +60,24 @@ class Installer:
 
     def __init__(
         self,
-        host: InstallerHost,
+        transport: Transport,
+        tasks: Tasks,
+        peers: Peers,
+        flusher: Flusher,
         cluster_id: str,
         node: int,
         folder: SnapshotFolder,
-        keeper: SnapshotKeeper,
+        copier: SnapshotCopier,
         executor: BlockingExecutor,
     ) -> None:
-        self._host = host
+        self._transport = transport
+        self._tasks = tasks
+        self._peers = peers
+        self._flusher = flusher
         self._cluster_id = cluster_id
         self._node = node
         self._folder = folder
-        self._keeper = keeper
+        self._copier = copier
         self._executor = executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
         self._busy: set[int] = set()
@@ -103,9 +90,9 @@ class Installer:
         """Start fetching a snapshot for this replica, unless a fetch is running."""
         if hosted.partition_id not in self._busy:
             self._busy.add(hosted.partition_id)
-            if not self._keeper.space.short:
+            if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
-            self._host.start_work(self._work(hosted))
+            self._tasks.start(self._work(hosted))
 
     async def mend(self, hosted: HostedReplica, source: int) -> bool:
         """Replace a damaged replica's state with that of a given replica, which need not lead.
@@ -114,8 +101,8 @@ class Installer:
         `hosted.damage` shows whether the repair is complete.
         """
         partition = hosted.partition_id
-        while partition in self._busy:
-            await self._host.sleep(AGAIN_SECONDS)
+        while partition in self._busy:  # noqa: ASYNC110  too rare for an event
+            await asyncio.sleep(AGAIN_SECONDS)
         self._busy.add(partition)
         self._sources[partition] = source
         self._refused.discard(partition)
@@ -138,9 +125,9 @@ class Installer:
             if snapshot is not None:
                 await self._put_in_place(hosted, snapshot)
         except OSError as error:
-            if not self._keeper.space.short:
+            if not self._copier.space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
-            await self._host.sleep(RETRY_SECONDS)
+            await asyncio.sleep(RETRY_SECONDS)
 
     # --- fetching ---
 
@@ -155,7 +142,7 @@ class Installer:
                     silent = 0 if reply is not None and reply.state == _Reply.PACED else silent + 1
                     if self._gives_up(hosted, reply, silent):
                         break
-                    await self._host.sleep(AGAIN_SECONDS)
+                    await asyncio.sleep(AGAIN_SECONDS)
                     continue
                 silent = 0
                 if reply.manifest:
@@ -189,7 +176,7 @@ class Installer:
         """The node and address of the leader or the repair source, if a snapshot from it is still wanted."""
         replica = hosted.replica
         node = hosted.nodes.get(self._sources.get(hosted.partition_id, replica.leader), 0)
-        address = self._host.address_of(node)
+        address = self._peers.address_of(node)
         if hosted.dropped or replica.wanted_snapshot is None or address is None:
             return None
         return node, address
@@ -207,7 +194,7 @@ class Installer:
             chunk=chunk,
         )
         try:
-            answer = await self._host.transport.call(source[1], METHOD, request.SerializeToString(), CALL_SECONDS)
+            answer = await self._transport.call(source[1], METHOD, request.SerializeToString(), CALL_SECONDS)
         except TransportError as error:
             _log.warning("a snapshot's next chunk did not come: %s", error)
             return None
@@ -222,7 +209,7 @@ class Installer:
             return None
         if manifest.partition != hosted.partition_id:
             return None
-        if not self._keeper.space.request(2 * manifest.size):  # the snapshot, and the store that is made from it
+        if not self._copier.space.request(2 * manifest.size):  # the snapshot, and the store that is made from it
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
         writer = await self._executor.run(
             partial(self._folder.begin, hosted.partition_id, hosted.replica.replica, manifest.position)
@@ -233,23 +220,23 @@ class Installer:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""
         number = incoming.writer.chunks
         if reply.chunk != number or not incoming.manifest.is_chunk(number, reply.data):
-            await self._host.sleep(AGAIN_SECONDS)
+            await asyncio.sleep(AGAIN_SECONDS)
             return
         await self._executor.run(partial(incoming.writer.write, reply.data))
         self.fetched_bytes += len(reply.data)
-        delay = self._keeper.pace.charge(len(reply.data))
+        delay = self._copier.pace.charge(len(reply.data))
         while delay > KEEP_ALIVE_SECONDS:
-            await self._host.sleep(KEEP_ALIVE_SECONDS)
+            await asyncio.sleep(KEEP_ALIVE_SECONDS)
             delay -= KEEP_ALIVE_SECONDS
             if self._source_of(hosted) is None:
                 return
             await self._call(hosted, incoming, incoming.manifest.chunks)  # past the end, so no data comes
-        await self._host.sleep(delay)
+        await asyncio.sleep(delay)
 
     # --- installing ---
 
     async def _put_in_place(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
-        async with self._keeper.bulk:
+        async with self._copier.bulk:
             restoration = await self._restored(hosted, snapshot)
             if restoration is None:
                 await self._executor.run(partial(self._folder.remove, snapshot))
@@ -259,7 +246,7 @@ class Installer:
             hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
             hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
             try:
-                await self._keeper.flushed()
+                await self._flusher.flushed()
             except BaseException:
                 restoration.discard()
                 raise
@@ -280,16 +267,16 @@ class Installer:
         """
         while _is_of_use(hosted, snapshot):
             try:
-                restoration, _ = await self._keeper.restore(hosted, snapshot)
+                restoration, _ = await self._copier.restore(hosted, snapshot)
             except (SnapshotCorrupt, RowsDamaged) as error:
                 _log.error("the snapshot of partition %d is of no use: %s", hosted.partition_id, error)
                 if isinstance(error, RowsDamaged):
                     self._refused.add(hosted.partition_id)
                 return None
             except (OSError, StoreError) as error:
-                if not self._keeper.space.short:
+                if not self._copier.space.short:
                     _log.error("the state of partition %d could not be put in place: %s", hosted.partition_id, error)
-                await self._host.sleep(RETRY_SECONDS)
+                await asyncio.sleep(RETRY_SECONDS)
                 continue
             if _is_of_use(hosted, snapshot):
                 return restoration

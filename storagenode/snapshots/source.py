@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotReader
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.manifest import encode_manifest
+from trizone.storagenode.snapshots.trimmer import LogTrimmer
 
 METHOD: Final = "Peer/Snapshot"
 IDLE_SECONDS: Final = 60.0
@@ -26,23 +30,6 @@ HOLD_SECONDS: Final = 1.0
 
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
-
-
-class SourceHost(Protocol):
-    """What the source needs of its node."""
-
-    @property
-    def clock(self) -> Clock:
-        """The node's clock."""
-        ...
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
 
 
 @dataclass(slots=True)
@@ -57,14 +44,20 @@ class SnapshotSource:
 
     def __init__(
         self,
-        host: SourceHost,
+        clock: Clock,
+        replicas: ReplicaDirectory,
+        copier: SnapshotCopier,
+        trimmer: LogTrimmer,
         cluster_id: str,
         node: int,
         folder: SnapshotFolder,
         keeper: SnapshotKeeper,
         executor: BlockingExecutor,
     ) -> None:
-        self._host = host
+        self._clock = clock
+        self._replicas = replicas
+        self._copier = copier
+        self._trimmer = trimmer
         self._cluster_id = cluster_id
         self._node = node
         self._folder = folder
@@ -72,24 +65,29 @@ class SnapshotSource:
         self._executor = executor
         self._sending: dict[int, _Sending] = {}
         self._paced_until: dict[int, float] = {}  # by the node that fetches
-        keeper.close_idle = self._close_idle
         self.sent_bytes = 0
+
+    async def run(self) -> None:
+        """Close idle transfers until cancelled."""
+        while True:
+            await asyncio.sleep(IDLE_FULL_SECONDS / 4)
+            self._close_idle()
 
     async def serve(self, message: bytes) -> bytes:
         """One call."""
         request = replication_pb2.SnapshotRequest.FromString(message)
         self._close_idle()
-        hosted = self._host.hosted(request.partition)
+        hosted = self._replicas.get(request.partition)
         meant = request.cluster_id == self._cluster_id and request.to_node == self._node
         if hosted is None or not meant or hosted.damage.reason or _waits_for_state(hosted):
             return _Reply(state=_Reply.NONE).SerializeToString()
         reply = await self._answer(hosted, request)
         if reply.data:
             self.sent_bytes += len(reply.data)
-            delay = self._keeper.pace.charge(len(reply.data))
+            delay = self._copier.pace.charge(len(reply.data))
             if delay > HOLD_SECONDS:
-                self._paced_until[request.from_node] = self._host.clock.boottime() + delay
-            await self._host.sleep(min(delay, HOLD_SECONDS))
+                self._paced_until[request.from_node] = self._clock.boottime() + delay
+            await asyncio.sleep(min(delay, HOLD_SECONDS))
         return reply.SerializeToString()
 
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
@@ -99,7 +97,7 @@ class SnapshotSource:
             if sending is None:
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
-        sending.asked_at = self._host.clock.boottime()
+        sending.asked_at = self._clock.boottime()
         if sending.asked_at < self._paced_until.get(request.from_node, sending.asked_at):
             return _Reply(state=_Reply.PACED)
         restarted = sending.manifest != request.manifest
@@ -111,7 +109,7 @@ class SnapshotSource:
         except (SnapshotCorrupt, OSError) as error:
             _log.error("a snapshot is rebuilt for a follower: %s", error)
             self._close(request.partition)
-            await self._keeper.give_up(sending.reader.snapshot)
+            await self._copier.give_up(sending.reader.snapshot)
             self._keeper.want(hosted)
             return _Reply(state=_Reply.PREPARING)
         return _Reply(state=_Reply.CHUNK, manifest=sending.manifest if restarted else b"", chunk=chunk, data=data)
@@ -129,19 +127,19 @@ class SnapshotSource:
             _log.error("a snapshot cannot be opened for a follower: %s", error)
             return None
         self._close(hosted.partition_id)
-        sending = _Sending(reader, encode_manifest(newest.manifest), self._host.clock.boottime())
+        sending = _Sending(reader, encode_manifest(newest.manifest), self._clock.boottime())
         self._sending[hosted.partition_id] = sending
-        self._keeper.sending[hosted.partition_id] = newest.position
+        self._trimmer.pin(hosted.partition_id, newest.position)
         return sending
 
     def _close_idle(self) -> None:
-        now = self._host.clock.boottime()
-        patience = IDLE_FULL_SECONDS if self._keeper.hurries() else IDLE_SECONDS
+        now = self._clock.boottime()
+        patience = IDLE_FULL_SECONDS if self._trimmer.hurries() else IDLE_SECONDS
         for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > patience]:
             self._close(partition)
 
     def _close(self, partition: int) -> None:
-        self._keeper.sending.pop(partition, None)
+        self._trimmer.unpin(partition)
         if (sending := self._sending.pop(partition, None)) is not None:
             with contextlib.suppress(OSError):
                 sending.reader.close()

@@ -12,6 +12,7 @@ from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.topology import PartitionState, Topology
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import FIRST_VERSION, ChildLog, Replicas
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
@@ -46,8 +47,16 @@ def awaits_first_state(child: HostedReplica, seal: SealCommand) -> bool:
 class Children:
     """Acts on the children of any sealed replica of a node."""
 
-    def __init__(self, replicas: Replicas, copies: LiveCopies, topology: Callable[[], Topology], clock: Clock) -> None:
+    def __init__(
+        self,
+        replicas: ReplicaDirectory,
+        registry: Replicas,
+        copies: LiveCopies,
+        topology: Callable[[], Topology],
+        clock: Clock,
+    ) -> None:
         self._replicas = replicas
+        self._registry = registry
         self._copies = copies
         self._topology = topology
         self._clock = clock
@@ -91,13 +100,13 @@ class Children:
 
     async def open(self, parent: HostedReplica, seal: SealCommand) -> None:
         """Open the missing children without a state. They vote and log from then on."""
-        await asyncio.gather(*map(self._replicas.open_child, self.unopened(parent, seal)))
+        await asyncio.gather(*map(self._registry.open_child, self.unopened(parent, seal)))
         for child in self.hosted(parent, seal):
             if not child.table_id:  # the catalog does not list it yet
                 child.learn(parent.table_id, {})
                 child.wanted_schema = parent.wanted_schema
         if seal.founder(parent.replica.replica) is None:
-            self._replicas.follow_again(seal.split.children)
+            self._registry.follow_again(seal.split.children)
 
     def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:
         """Make the halves of a complete copy the states of the children that await one. Raises StoreError."""

@@ -8,8 +8,8 @@ from typing import Final
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.identity import Identity
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.live_copy import is_intact
@@ -25,7 +25,7 @@ class Participants:
     def __init__(
         self,
         identity: Identity,
-        replicas: Replicas,
+        replicas: ReplicaDirectory,
         space: DiskSpace,
         tasks: Tasks,
         create: Callable[[HostedReplica], Participant],

@@ -8,8 +8,8 @@ from typing import Final
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import SnapshotFolder
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies
 from trizone.storagenode.state.lineage import release_batch
 from trizone.storagenode.storage import layout
@@ -21,9 +21,9 @@ KEPT: Final = frozenset({layout.META, layout.CHANGE})
 class Release:
     """The steps, in order: snapshots of the children, a store without their rows, and a snapshot of that store."""
 
-    def __init__(self, copies: LiveCopies, keeper: SnapshotKeeper, folder: SnapshotFolder, log: NodeLog) -> None:
+    def __init__(self, copies: LiveCopies, copier: SnapshotCopier, folder: SnapshotFolder, log: NodeLog) -> None:
         self._copies = copies
-        self._keeper = keeper
+        self._copier = copier
         self._folder = folder
         self._log = log
 
@@ -31,7 +31,7 @@ class Release:
         """Take each child's first snapshot. Returns whether all would survive a power loss without their parent."""
         for child in children:
             if not self._snapshot_position(child):
-                await self._keeper.take(child)
+                await self._copier.take(child)
         return all(map(self._snapshot_position, children))
 
     async def shrink_store(self, parent: HostedReplica) -> None:
@@ -40,7 +40,7 @@ class Release:
         async with self._copies.open(parent, [destination], KEPT) as copy:
             while not copy.rows.complete:
                 await copy.advance()
-            async with self._keeper.bulk:
+            async with self._copier.bulk:
                 parent.applying.flush()
                 copy.check()
                 if parent.applying.entries or parent.partition.split is None:
@@ -54,7 +54,7 @@ class Release:
         """Replace a snapshot that may hold the children's rows. Returns False if that failed."""
         if self.is_complete(parent) or self.needs_entry(parent):
             return True
-        await self._keeper.take(parent)
+        await self._copier.take(parent)
         return self.is_complete(parent)
 
     def needs_entry(self, parent: HostedReplica) -> bool:

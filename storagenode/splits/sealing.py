@@ -8,8 +8,8 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.clock import Clock
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.state.lineage import SealCommand, encode_seal
 
 STEP_SECONDS: Final = 0.003
@@ -22,7 +22,7 @@ _log = logging.getLogger(__name__)
 class Sealing:
     """`beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and grant leases."""
 
-    def __init__(self, replicas: Replicas, clock: Clock, beat_soon: Callable[[], None]) -> None:
+    def __init__(self, replicas: ReplicaDirectory, clock: Clock, beat_soon: Callable[[], None]) -> None:
         self._replicas = replicas
         self._clock = clock
         self._beat_soon = beat_soon

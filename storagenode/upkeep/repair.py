@@ -6,22 +6,25 @@ verified, so no data is discarded if all replicas turn out to be damaged.
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Coroutine
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Final
 
 from trizone.cluster.executor import BlockingExecutor
-from trizone.replication.messages import Entry
+from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import SnapshotCorrupt, SnapshotFolder
 from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Restoration, StoreError, Stores
+from trizone.storagenode.tasks import Tasks
 
 HAND_OVER_SECONDS: Final = 2.0
 """How long to wait for another replica to take over."""
@@ -42,44 +45,30 @@ REMEDY: Final = (
 _log = logging.getLogger(__name__)
 
 
-class RepairHost(Protocol):
-    """What repairs need of their node."""
-
-    log: NodeLog
-
-    def hand_over(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
-        """Hand over leadership. Returns the successor's id, or 0 if there is none."""
-        ...
-
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        """Run `work` in the background; its failure stops the node."""
-        ...
-
-    async def read_log(self, partition: int, first_position: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries from the node's log. Raises LogError."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class Repairs:
     """One repair per partition at a time."""
 
     def __init__(
         self,
-        host: RepairHost,
+        tasks: Tasks,
+        log: NodeLog,
+        reader: LogReader,
+        hand_overs: HandOvers,
+        damaged_segments: DamagedSegments,
         folder: SnapshotFolder,
         stores: Stores,
-        keeper: SnapshotKeeper,
+        copier: SnapshotCopier,
         installer: Installer,
         executor: BlockingExecutor,
     ) -> None:
-        self._host = host
+        self._tasks = tasks
+        self._log = log
+        self._reader = reader
+        self._hand_overs = hand_overs
+        self._damaged_segments = damaged_segments
         self._folder = folder
         self._stores = stores
-        self._keeper = keeper
+        self._copier = copier
         self._installer = installer
         self._executor = executor
         self._busy: set[int] = set()
@@ -97,11 +86,11 @@ class Repairs:
         if not hosted.dropped and hosted.partition_id not in self._busy:
             self._busy.add(hosted.partition_id)
             _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, reason)
-            self._host.start_work(self._repair(hosted))
+            self._tasks.start(self._repair(hosted))
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Committed entries are unreadable: fetch the state from a replica that has applied them."""
-        self._keeper.let_go(error)
+        self._damaged_segments.add(error)
         unreadable = isinstance(error, LogUnreadable) and not hosted.damage.reason
         hosted.damage = hosted.damage._replace(covers=hosted.replica.commit)
         hosted.lose_state()
@@ -122,8 +111,8 @@ class Repairs:
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):
                         raise
-                    self._keeper.space.write_failed(error)  # the replica keeps its snapshot and waits
-                await self._host.sleep(pause)
+                    self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
+                await asyncio.sleep(pause)
                 pause = min(2 * pause, AGAIN_SECONDS_MAX)
         finally:
             self._busy.discard(hosted.partition_id)
@@ -133,11 +122,11 @@ class Repairs:
 
     async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
         """Hand over to each peer at most once. If all replicas are damaged, leadership must not circle forever."""
-        if hosted.replica.role == "leader" and (heir := self._host.hand_over(hosted, frozenset(offered))):
+        if hosted.replica.role == "leader" and (heir := self._hand_overs.to_any(hosted, frozenset(offered))):
             offered.add(heir)
             waited = 0.0
             while hosted.replica.role == "leader" and waited < HAND_OVER_SECONDS:
-                await self._host.sleep(STEP_SECONDS)
+                await asyncio.sleep(STEP_SECONDS)
                 waited += STEP_SECONDS
 
     # --- from local data ---
@@ -155,11 +144,11 @@ class Repairs:
 
         while is_all():
             try:
-                await self._host.read_log(hosted.partition_id, applied + 1, LOOK_BYTES)
+                await self._reader.read(hosted.partition_id, applied + 1, LOOK_BYTES)
             except LogError:
                 if waited >= UNREADABLE_SECONDS:
                     return False
-                await self._host.sleep(UNREADABLE_SECONDS / 10)
+                await asyncio.sleep(UNREADABLE_SECONDS / 10)
                 waited += UNREADABLE_SECONDS / 10
             else:
                 if is_all():
@@ -171,7 +160,7 @@ class Repairs:
         """Rebuild from the local snapshot, or from an untrimmed log. Later entries are replayed afterwards."""
         if hosted.damage.disowned or hosted.replica.lacks_state:
             return False
-        async with self._keeper.bulk:
+        async with self._copier.bulk:
             made = await self._made_of_own(hosted)
             if made is None:
                 return False
@@ -191,7 +180,7 @@ class Repairs:
         snapshot = self._folder.newest(hosted.partition_id, hosted.replica.replica)
         try:
             if snapshot is not None and snapshot.position >= first - 1:
-                restoration, store = await self._keeper.restore(hosted, snapshot)
+                restoration, store = await self._copier.restore(hosted, snapshot)
                 return restoration, store.applied().position
         except (SnapshotCorrupt, RowsDamaged) as error:
             _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
@@ -228,15 +217,13 @@ class Repairs:
         if replica.role == "leader":
             self._beyond_repair(hosted)
             return False
-        async with self._keeper.bulk:  # damaged snapshots must not remain beside the new one
+        async with self._copier.bulk:  # damaged snapshots must not remain beside the new one
             await self._executor.run(partial(self._folder.remove_all, hosted.partition_id, replica.replica))
         hopeful = False
         for source in sorted(others, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
                 return False
-            replica.snapshots.want_state(
-                max(hosted.damage.covers, self._host.log.snapshot_position(hosted.partition_id))
-            )
+            replica.snapshots.want_state(max(hosted.damage.covers, self._log.snapshot_position(hosted.partition_id)))
             hopeful |= await self._installer.mend(hosted, source)
             replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
             if not hosted.damage.reason:

@@ -7,21 +7,24 @@ sums at common positions (`row_agreement`), where two of three outvote the third
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.transport import Transport, TransportError
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
-from trizone.storagenode.snapshots.pace import LoadDetector, Pace
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.snapshots.pace import Pace
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -55,66 +58,36 @@ def rate(work: int, interval: float, allowed: int) -> int:
     return min(max(int(2 * work / (interval * SHARE_OF_INTERVAL)), BYTES_PER_SECOND_MIN), allowed)
 
 
-class ScrubHost(Protocol):
-    """What the scrub needs of its node."""
-
-    log: NodeLog
-    requests: int
-    """The total number of requests that the node has received."""
-
-    @property
-    def clock(self) -> Clock:
-        """The node's clock."""
-        ...
-
-    @property
-    def transport(self) -> Transport:
-        """The node's network."""
-        ...
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        ...
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    def address_of(self, node: int) -> str | None:
-        """Where that node listens."""
-        ...
-
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        """Run `work` in the background; its failure stops the node."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class Scrub:
     """Walks and compares; the numbers are for metrics."""
 
     def __init__(
         self,
-        host: ScrubHost,
+        clock: Clock,
+        transport: Transport,
+        log: NodeLog,
+        replicas: ReplicaDirectory,
+        peers: Peers,
+        damaged_segments: DamagedSegments,
         node: int,
         repairs: Repairs,
-        keeper: SnapshotKeeper,
+        busy: Callable[[], bool],
         executor: BlockingExecutor,
         settings: StorageNodeSettings,
     ) -> None:
-        self._host = host
+        self._clock = clock
+        self._transport = transport
+        self._log = log
+        self._replicas = replicas
+        self._peers = peers
+        self._damaged_segments = damaged_segments
         self._node = node
         self._repairs = repairs
-        self._keeper = keeper
         self._executor = executor
         self._cluster_id = settings.cluster_id
         self._interval = settings.scrub_interval
-        busy = LoadDetector(host.clock, lambda: host.requests)
         self._settings = settings
-        self._pace = Pace(settings.scrub_bytes_per_second, host.clock, host.sleep, lambda: False, busy)
+        self._pace = Pace(settings.scrub_bytes_per_second, self._clock, asyncio.sleep, lambda: False, busy)
         self._undecided: dict[int, int] = {}  # partition → consecutive undecided rounds
         self._rounds = 0
         self._agreed: dict[int, tuple[int, int]] = {}
@@ -132,18 +105,18 @@ class Scrub:
     async def run(self) -> None:
         """Scrub all replicas in rounds, until cancelled."""
         while True:
-            begun = self._host.clock.boottime()
+            begun = self._clock.boottime()
             self._pace.bytes_per_second = self._needed()
-            for hosted in list(self._host.hosted_all()):
+            for hosted in list(self._replicas):
                 await self.check(hosted)
             await self.check_log()
-            left = self._interval * SHARE_OF_INTERVAL - (self._host.clock.boottime() - begun)
-            await self._host.sleep(max(left, PAUSE_SECONDS_MIN))
+            left = self._interval * SHARE_OF_INTERVAL - (self._clock.boottime() - begun)
+            await asyncio.sleep(max(left, PAUSE_SECONDS_MIN))
 
     def _needed(self) -> int:
         """Bytes per second for the round that begins."""
-        settings, log = self._settings, self._host.log
-        applied = [hosted.partition.applied for hosted in self._host.hosted_all()]
+        settings, log = self._settings, self._log
+        applied = [hosted.partition.applied for hosted in self._replicas]
         work = sum(state.size + state.items * ROW_BYTES for state in applied)
         work += (log.current_segment - log.oldest_segment) * settings.log_segment_bytes
         return rate(work, self._interval, settings.scrub_bytes_per_second)
@@ -184,7 +157,7 @@ class Scrub:
 
     async def check_log(self) -> None:
         """Verify the log's full segments."""
-        log = self._host.log
+        log = self._log
         for segment in range(log.oldest_segment, log.current_segment):
             number = 0
             try:
@@ -198,14 +171,14 @@ class Scrub:
             except LogTrimmed:
                 continue
             except LogCorrupt as error:
-                self._keeper.let_go(error)
+                self._damaged_segments.add(error)
 
     # --- between replicas ---
 
     async def run_comparing(self) -> None:
         """Periodically compare the partitions led here, until cancelled."""
         while True:
-            await self._host.sleep(min(COMPARE_SECONDS, self._interval))
+            await asyncio.sleep(min(COMPARE_SECONDS, self._interval))
             await self.compare()
 
     async def compare(self) -> None:
@@ -215,7 +188,7 @@ class Scrub:
             self._agreed.clear()
         questions: dict[int, replication_pb2.SumsRequest] = {}
         own: dict[int, dict[int, int]] = {}
-        for hosted in self._host.hosted_all():
+        for hosted in self._replicas:
             if not hosted.owns_keys or hosted.damage.reason:  # sealed replicas release their rows at different times
                 continue
             known = hosted.partition.row_sums.known()
@@ -235,7 +208,7 @@ class Scrub:
                 sums = found.setdefault(answer.partition, {})
                 sums[answer.replica] = dict(zip(answer.positions, _split(answer.sums), strict=False))
         for partition, sums in found.items():
-            hosted_now = self._host.hosted(partition)
+            hosted_now = self._replicas.get(partition)
             if hosted_now is not None and hosted_now.serving:
                 sums[hosted_now.replica.replica] = own[partition]
                 await self._judge(hosted_now, sums)
@@ -244,11 +217,11 @@ class Scrub:
         return replication_pb2.SumsRequest(cluster_id=self._cluster_id, from_node=self._node, to_node=node)
 
     async def _ask(self, node: int, question: replication_pb2.SumsRequest) -> list[replication_pb2.ReplicaSums]:
-        address = self._host.address_of(node)
+        address = self._peers.address_of(node)
         if address is None:
             return []
         try:
-            answer = await self._host.transport.call(address, METHOD, question.SerializeToString(), CALL_SECONDS)
+            answer = await self._transport.call(address, METHOD, question.SerializeToString(), CALL_SECONDS)
         except TransportError:
             return []  # asked again soon
         return list(replication_pb2.SumsReply.FromString(answer).replicas)
@@ -291,7 +264,7 @@ class Scrub:
         if request.cluster_id != self._cluster_id or request.to_node != self._node:
             return reply.SerializeToString()
         for asked in request.replicas:
-            hosted = self._host.hosted(asked.partition)
+            hosted = self._replicas.get(asked.partition)
             if hosted is None or hosted.replica.replica != asked.replica or not _may_be_checked(hosted):
                 continue
             if asked.differs:

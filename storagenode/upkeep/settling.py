@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, Protocol
+from typing import Any
 
 from trizone.cluster import ledger
 from trizone.cluster.clock import Clock
@@ -25,7 +25,9 @@ from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.tasks import Tasks
 
 SWEEP_SECONDS = 0.25
 CALM_SWEEPS = 4
@@ -48,29 +50,6 @@ UNDER_WAY_MAX = 64
 _log = logging.getLogger(__name__)
 
 
-class SettlingHost(Protocol):
-    """What settling needs of its node."""
-
-    clock: Clock
-
-    @property
-    def topology(self) -> Topology:
-        """The newest view of catalog and map."""
-        ...
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        """Run `work` in the background; its failure stops the node."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 @dataclass(slots=True)
 class _Walk:
     """A scan of a ledger partition: where it resumes, and the earliest time."""
@@ -82,8 +61,18 @@ class _Walk:
 class Settling:
     """Resolves abandoned transactions for all partitions that this node leads."""
 
-    def __init__(self, host: SettlingHost, requests: RequestExecutor) -> None:
-        self._host = host
+    def __init__(
+        self,
+        clock: Clock,
+        tasks: Tasks,
+        replicas: ReplicaDirectory,
+        topology: Callable[[], Topology],
+        requests: RequestExecutor,
+    ) -> None:
+        self._clock = clock
+        self._tasks = tasks
+        self._replicas = replicas
+        self._topology = topology
         self._requests = requests
         self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
         self._seen: dict[int, dict[bytes, float]] = {}  # partition → attempt → since when
@@ -94,14 +83,14 @@ class Settling:
         """Sweep periodically, until cancelled."""
         sweeps = 0
         while True:
-            await self._host.sleep(SWEEP_SECONDS)
+            await asyncio.sleep(SWEEP_SECONDS)
             sweeps += 1
             if self._seen or self._walks or sweeps % CALM_SWEEPS == 0:
                 self.sweep()
 
     def sweep(self) -> None:
         """Check every partition led here once."""
-        for hosted in self._host.hosted_all():
+        for hosted in self._replicas:
             partition = hosted.partition_id
             is_ledger = hosted.partition.schema is not None and hosted.partition.schema.internal == ledger.PURPOSE
             if not (is_ledger or hosted.partition.marks or partition in self._seen):
@@ -121,7 +110,7 @@ class Settling:
             work.close()
             return
         self._under_way.add(key)
-        self._host.start_work(self._guarded(key, work))
+        self._tasks.start(self._guarded(key, work))
 
     async def _guarded(self, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
         try:
@@ -139,7 +128,7 @@ class Settling:
         for key, mark in hosted.partition.marks.items():
             _, items = attempts.setdefault(mark.attempt, (mark.transaction, []))
             items.append(ItemLocation(hosted.table_id, key))
-        now = self._host.clock.boottime()
+        now = self._clock.boottime()
         before = self._seen.get(hosted.partition_id, {})
         seen = {attempt: before.get(attempt, now) for attempt in attempts}
         if seen:
@@ -152,7 +141,7 @@ class Settling:
                 self._start(hosted, attempt, self._settle(transaction, attempt, items))
 
     async def _settle(self, transaction: bytes, attempt: bytes, items: list[ItemLocation]) -> None:
-        committed = await settle(self._requests, self._host.topology, transaction, attempt, self._now_ms())
+        committed = await settle(self._requests, self._topology(), transaction, attempt, self._now_ms())
         await finish(self._requests, attempt, items, commit=committed)
         _log.info("marks of a transaction that was left are %s", "committed" if committed else "cancelled")
 
@@ -168,12 +157,12 @@ class Settling:
             rows = self._next_expired(hosted) if sum(forgotten) >= BACKLOG_ROWS and self._leads(hosted) else []
 
     def _leads(self, hosted: HostedReplica) -> bool:
-        return hosted in self._host.hosted_all() and hosted.owns_keys
+        return hosted in self._replicas and hosted.owns_keys
 
     def _next_expired(self, hosted: HostedReplica) -> list[Row]:
         """The expired rows in the walk's next slice."""
         walk = self._walks.setdefault(hosted.partition_id, _Walk())
-        now = self._host.clock.boottime()
+        now = self._clock.boottime()
         if now < walk.not_before:
             return []
         with closing(hosted.store.scan(walk.start, b"")) as found:
@@ -198,9 +187,9 @@ class Settling:
         return True
 
     def _ledger(self) -> Table:
-        table = self._host.topology.internal_table(ledger.PURPOSE)
+        table = self._topology().internal_table(ledger.PURPOSE)
         assert table is not None, "the row was read from it"
         return table
 
     def _now_ms(self) -> int:
-        return int(self._host.clock.wall() * 1000)
+        return int(self._clock.wall() * 1000)

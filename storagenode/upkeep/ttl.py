@@ -6,12 +6,13 @@ ordinary log entry, flagged as written by the service.
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Iterator
-from typing import Final, Protocol
+from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.dynamo.codec import CorruptItem, header_of, stamp_milliseconds
+from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.expiry import row_keys
 
@@ -26,43 +27,26 @@ STEP_WAIT_SECONDS: Final = 0.005
 _log = logging.getLogger(__name__)
 
 
-class SweepHost(Protocol):
-    """What sweeping needs of its node."""
-
-    clock: Clock
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        ...
-
-    async def breathe(self) -> None:
-        """Yield to the event loop."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-
 class TimeToLive:
     """Sweeps every `interval` seconds."""
 
-    def __init__(self, host: SweepHost, interval: float) -> None:
-        self._host = host
+    def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float) -> None:
+        self._clock = clock
+        self._replicas = replicas
         self._interval = interval
         self._spared: dict[int, set[bytes]] = {}  # row keys that the last sweep left, by partition
 
     async def run(self) -> None:
         """Sweep until cancelled."""
         while True:
-            await self._host.sleep(self._interval)
-            replicas = list(self._host.hosted_all())
+            await asyncio.sleep(self._interval)
+            replicas = list(self._replicas)
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
             for hosted in replicas:
                 if hosted.partition.expiry is not None and hosted.owns_keys:
                     await self.sweep(hosted)
-                    await self._host.breathe()
+                    await asyncio.sleep(0)
 
     async def sweep(self, hosted: HostedReplica) -> None:
         """Sweep one partition once."""
@@ -79,12 +63,12 @@ class TimeToLive:
                 return
             position = hosted.propose(expiry.next_step(hosted.store))
             while hosted.owns_keys and hosted.partition.applied.position < position:
-                await self._host.sleep(STEP_WAIT_SECONDS)
+                await asyncio.sleep(STEP_WAIT_SECONDS)
                 hosted.applying.flush()
 
     async def _delete(self, hosted: HostedReplica) -> None:
         """A client can read back an item that it wrote already expired, as in DynamoDB: one sweep spares it."""
-        now, after = int(self._host.clock.wall()), b""
+        now, after = int(self._clock.wall()), b""
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
             expiry = hosted.partition.expiry
@@ -96,15 +80,15 @@ class TimeToLive:
             keys = row_keys(rows)
             spared = {key for key in keys if key not in spared_before and self._just_written(hosted, key)}
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
-            _expire(hosted, [key for key in keys if key not in spared], int(self._host.clock.wall() * 1000))
+            _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
             after = rows[-1]
-            await self._host.breathe()
+            await asyncio.sleep(0)
 
     def _just_written(self, hosted: HostedReplica, key: bytes) -> bool:
         stored = hosted.store.get(key)
         if stored is None:
             return False
-        return self._host.clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
+        return self._clock.wall() - stamp_milliseconds(header_of(stored).stamp) / 1000 < self._interval
 
 
 def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:

@@ -121,7 +121,7 @@ def test_a_leader_that_changes_loses_and_doubles_nothing(east: Any, west: Any, r
 async def hand_over(regions: Regions, region: str, name: str) -> None:
     """Let other replicas lead."""
     for hosted in led(regions, region, name):
-        hosted._host.hand_over(hosted)
+        hosted.events._elections._hand_overs.to_any(hosted)
 
 
 def test_tombstones_go_when_every_region_has_the_delete(east: Any, west: Any, regions: Regions) -> None:

@@ -67,7 +67,7 @@ class ThreadedServices(ExitStack):
                 if hosted.replica.epoch > epochs.setdefault(hosted.partition_id, hosted.replica.epoch):
                     elected.add(hosted.partition_id)
                 else:
-                    node.hand_over(hosted)
+                    node.hand_overs.to_any(hosted)
             return elected == {hosted.partition_id for _, hosted in replicas}
 
         self.until(all_elected)

@@ -260,7 +260,7 @@ class NodeMember(Member):
         node = self.node
         if node is not None and self.process is not None and hasattr(node, "replicas"):
             for hosted in node.hosted_all():
-                self.process.call(node.hand_over, hosted)
+                self.process.call(node.hand_overs.to_any, hosted)
 
     def _dying(self) -> None:
         if not self.disk_fails:

@@ -29,13 +29,13 @@ from trizone.replication.leadership import Leadership
 from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
 from trizone.replication.replica import Replica
 from trizone.router.context import RequestContext
+from trizone.storagenode.catalog_follower import CatalogFollower
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.peers import Peers, replica_on
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
@@ -222,8 +222,8 @@ def one_beat_renews_every_lease() -> Iterator[None]:
         return answered
 
     def lane_changed(self: Peers, link: PeerLink) -> None:
-        for hosted in self._host.hosted_all():
-            if (peer := hosted.replica_on(link.node)) is not None:
+        for hosted in self._replicas:
+            if (peer := replica_on(hosted, link.node)) is not None:
                 hosted.replica.sending.lane_broken(peer)
 
     with (
@@ -315,7 +315,7 @@ def read_what_is_applied_so_far() -> Iterator[None]:
         def handle(self: Dispatcher, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
             with (
                 patch.object(ApplyQueue, "flush", lambda _: None),
-                patch.object(hosted, "may_read", lambda: hosted.replica.may_read(hosted._host.clock.boottime())),
+                patch.object(hosted, "may_read", lambda: hosted.replica.may_read(hosted._context.clock.boottime())),
             ):
                 done: bool = original(self, hosted, request, responder)
                 return done
@@ -366,16 +366,16 @@ def drop_by_absence() -> Iterator[None]:
     """A node drops replicas that an update of the catalog does not name."""
 
     def make(original: Any) -> Any:
-        def follow(self: StorageNode, change: CatalogUpdate) -> None:
+        def follow(self: CatalogFollower, change: CatalogUpdate) -> None:
             original(self, change)
             named = {partition.id for partition in change.partitions}
-            for hosted in self.replicas:
+            for hosted in self._replicas:
                 if hosted.partition_id not in named:
-                    self.start_work(self.replicas._drop(hosted))
+                    hosted._context.tasks.start(self._registry._drop(hosted))
 
         return follow
 
-    with patched(StorageNode, "_follow", make):
+    with patched(CatalogFollower, "follow", make):
         yield
 
 

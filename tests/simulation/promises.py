@@ -8,7 +8,7 @@ from typing import Any
 from unittest.mock import patch
 
 from trizone.replication.messages import Message, VoteReply
-from trizone.storagenode.node import StorageNode
+from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 
@@ -23,9 +23,9 @@ class Promises:
     @contextmanager
     def watch(self) -> Iterator[None]:
         """See which votes leave, and what the replicas of a node that starts know of theirs."""
-        send, add = StorageNode.send, Replicas._add
+        send, add = NodeEvents.send, Replicas._add
 
-        def sent(node: StorageNode, hosted: HostedReplica, message: Message) -> None:
+        def sent(node: NodeEvents, hosted: HostedReplica, message: Message) -> None:
             if isinstance(message, VoteReply) and message.granted and not message.pre:
                 self._votes[hosted.partition_id, hosted.replica.replica] = (message.epoch, message.to)
             send(node, hosted, message)
@@ -36,7 +36,7 @@ class Promises:
             self._check(partition, replica, origin.hard_state.epoch, origin.hard_state.vote)
             return add(replicas, partition, replica, place, origin, store)
 
-        with patch.object(StorageNode, "send", sent), patch.object(Replicas, "_add", added):
+        with patch.object(NodeEvents, "send", sent), patch.object(Replicas, "_add", added):
             yield
 
     def _check(self, partition: int, replica: int, epoch: int, vote: int) -> None:

@@ -18,7 +18,7 @@ from trizone.storagenode.log import records
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.manifest import Manifest
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.in_flight import InFlight
@@ -94,13 +94,13 @@ def snapshot_without_its_position() -> Iterator[None]:
     """A snapshot is said to reach to where the log is when it is done, not to where its copy was taken."""
 
     def make(write: Any) -> Any:
-        async def written(self: SnapshotKeeper, hosted: HostedReplica, copy: Any) -> Manifest:
+        async def written(self: SnapshotCopier, hosted: HostedReplica, copy: Any) -> Manifest:
             manifest: Manifest = await write(self, hosted, copy)
             return replace(manifest, position=hosted.replica.last_position, epoch=hosted.replica.epoch)
 
         return written
 
-    with patched(SnapshotKeeper, "_write", make):
+    with patched(SnapshotCopier, "_write", make):
         yield
 
 

@@ -15,8 +15,8 @@ from tests.simulation.test_snapshots import follower, leader, replica
 from trizone.dynamo.keys import partition_hash
 from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
+from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
@@ -156,11 +156,11 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
 
 
 def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> None:
-    flushed = SnapshotKeeper.flushed
+    flushed = Flusher.flushed
 
-    async def slowly(keeper: SnapshotKeeper) -> None:
+    async def slowly(flusher: Flusher) -> None:
         await asyncio.sleep(10 * GATHER_SECONDS)
-        await flushed(keeper)
+        await flushed(flusher)
 
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
@@ -175,7 +175,7 @@ def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> No
         made.check()
         await made.check_items()
 
-    with patch.object(SnapshotKeeper, "flushed", slowly):
+    with patch.object(Flusher, "flushed", slowly):
         run(9, story, in_memory=True, scrub_interval=INTERVAL)
 
 

@@ -153,10 +153,10 @@ def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> Non
         await made.settle()
         node = made.node(leader(made)).node
         assert node is not None
-        assert node.snapshots.sending
+        assert node.trimmer.sending
         await asyncio.sleep(IDLE_SECONDS)
         await made.rest()
-        assert not node.snapshots.sending
+        assert not node.trimmer.sending
 
     run(16, story)
 
@@ -217,7 +217,7 @@ def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
 
 
 def test_a_file_that_is_mostly_empty_is_replaced_by_its_compact_copy(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trizone.storagenode.snapshots.keeper.COMPACT_BYTES", 64 << 10)
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.COMPACT_BYTES", 64 << 10)
 
     async def story(made: SnapshotCluster) -> None:
         await made.start()

@@ -11,10 +11,10 @@ import pytest
 from tests.unit.router_fakes import ManualClock
 from trizone.cluster.clock import Clock
 from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.topology import Topology
 from trizone.cluster.transport import Handlers, Stream
-from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.cluster.wire import node_pb2
 from trizone.storagenode.admin_session import METHOD, WHOLE_INTERVALS, AdminSession
+from trizone.storagenode.catalog_view import CatalogView
 from trizone.storagenode.reports import DISK_STEP, NodeState, ReportDelta, Reports
 
 
@@ -35,12 +35,6 @@ class Node:
 
     def sign_of_life(self) -> node_pb2.Report:
         return node_pb2.Report(unchanged=True)
-
-    def take_catalog(self, _: common_pb2.CatalogUpdate) -> None:
-        """It follows none."""
-
-    async def sleep(self, _: float) -> None:
-        await asyncio.sleep(0)
 
 
 def said(report: node_pb2.Report) -> object:
@@ -66,7 +60,9 @@ async def test_a_session_begins_with_everything_and_goes_on_with_news_alone() ->
             enough.set()
 
     server = await MemoryTransport(network).serve("admin:1", Handlers(streams={METHOD: serve}))
-    session = asyncio.create_task(AdminSession(node, node, MemoryTransport(network), ["admin:1"], 1.0).run())
+    session = asyncio.create_task(
+        AdminSession(node.clock, node, MemoryTransport(network), ["admin:1"], 0.0).run(Mock())
+    )
     await enough.wait()
     session.cancel()
     await server.stop()
@@ -101,7 +97,9 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
 
     vars(node)["sign_of_life"] = fail
     server = await MemoryTransport(network).serve("admin:1", Handlers(streams={METHOD: serve}))
-    session = asyncio.create_task(AdminSession(node, node, MemoryTransport(network), ["admin:1"], 1.0).run())
+    session = asyncio.create_task(
+        AdminSession(node.clock, node, MemoryTransport(network), ["admin:1"], 0.0).run(Mock())
+    )
     await asyncio.wait_for(enough.wait(), 10)
     session.cancel()
     await server.stop()
@@ -112,13 +110,8 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
 
 @pytest.mark.parametrize(("less", "is_news"), [(1, False), (DISK_STEP, True)])
 def test_a_disk_that_fills_is_news_and_a_few_bytes_are_none(less: int, is_news: bool) -> None:
-    host = Mock(
-        replicas=[],
-        space=Mock(free=9 * DISK_STEP + 5, trash_bytes=0, short=False),
-        catalog_gap=False,
-        topology=Topology(),
-    )
-    reports = Reports(host)
+    space = Mock(free=9 * DISK_STEP + 5, trash_bytes=0, short=False)
+    reports = Reports(Mock(), Mock(), Mock(), CatalogView(), space, Mock(), [], Mock())
     told = reports.state()
-    host.space.free -= less
+    space.free -= less
     assert (reports.state() != told) is is_news

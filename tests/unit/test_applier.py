@@ -26,7 +26,7 @@ class Replica:
 
 def _made(happened: list[str]) -> tuple[Applier, HostedReplica, HostedReplica]:
     first, second = (cast(HostedReplica, Replica(name, happened)) for name in ("first", "second"))
-    return Applier(lambda: asyncio.sleep(0)), first, second
+    return Applier(), first, second
 
 
 def test_what_is_due_comes_before_every_replicas_turn() -> None:

@@ -22,19 +22,17 @@ async def test_one_sweep_clears_a_backlog_and_spares_rows_in_use(age_s, left):
     for number in range(ROWS):
         partition.do(ledger.claim(identity(str(number)), PAYLOAD, NOW))
     hosted = SimpleNamespace(
-        partition_id=1, serving=True, store=store, partition=SimpleNamespace(schema=table, marks={})
+        partition_id=1, owns_keys=True, store=store, partition=SimpleNamespace(schema=table, marks={})
     )
-    host = SimpleNamespace(
-        clock=SimpleNamespace(wall=lambda: NOW / 1000 + age_s, boottime=lambda: 0.0),
-        topology=SimpleNamespace(internal_table=lambda _: table),
-        hosted_all=lambda: iter([hosted]),
-        start_work=started.append,
-    )
+    clock = SimpleNamespace(wall=lambda: NOW / 1000 + age_s, boottime=lambda: 0.0)
+    topology = SimpleNamespace(internal_table=lambda _: table)
 
     async def call(delete):
         partition.do(delete.operation)
 
-    Settling(host, SimpleNamespace(call=call)).sweep()
+    Settling(
+        clock, SimpleNamespace(start=started.append), [hosted], lambda: topology, SimpleNamespace(call=call)
+    ).sweep()
     for work in started:
         await work
     assert len(list(store.scan(b"", b""))) == left

@@ -88,17 +88,21 @@ async def linked(replica: Replica, now: Callable[[], float] = lambda: 0.0) -> As
             both.set()
         return pipes[-1]
 
-    host = SimpleNamespace(
-        clock=SimpleNamespace(boottime=now),
-        transport=SimpleNamespace(open_stream=open_stream),
+    listener = SimpleNamespace(
         frame=lambda node: replication_pb2.PeerFrame(to_node=node),
         connected=lambda link: None,  # noqa: ARG005
         lane_changed=lambda link: None,  # noqa: ARG005
         accepts=lambda frame: True,  # noqa: ARG005
         hosted=lambda partition, id_: replica if (partition, id_) == (PARTITION, OURS) else None,
-        sleep=asyncio.sleep,
     )
-    link = PeerLink(cast("Any", host), 2, "127.0.0.1:1", LeaderBeats())
+    link = PeerLink(
+        listener,
+        SimpleNamespace(boottime=now),
+        SimpleNamespace(open_stream=open_stream),
+        2,
+        "127.0.0.1:1",
+        LeaderBeats(),
+    )
     running = asyncio.ensure_future(link.run())
     try:
         async with asyncio.timeout(5):

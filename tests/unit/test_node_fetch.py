@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -9,27 +10,28 @@ import pytest
 
 from trizone.replication.effects import Fetch
 from trizone.replication.messages import NORMAL, Entry
+from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed, LogUnreadable
-from trizone.storagenode.node import READ_AGAIN_SECONDS, StorageNode
+from trizone.storagenode.replicas.fetcher import READ_AGAIN_SECONDS, EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
+from trizone.storagenode.tasks import Tasks
 
 ENTRIES = (Entry(1, 25, b"x", NORMAL),)
 
 
 class Node:
-    """What `StorageNode._fetch` uses of its node, its link and its replica."""
+    """Stands for the log, the link and the replica."""
 
     def __init__(self, outcome: object) -> None:
         self.outcome = outcome
         self.slept = 0.0
         self.handed: list[object] = []
         self.woken: list[int] = []
-        self.snapshots = SimpleNamespace(let_go=lambda _: None)
         self.replica = SimpleNamespace(fetched=lambda _, entries: entries or None, has_for=lambda _: True)
         self.partition_id = 2
 
-    async def read_log(self, *_: object) -> object:
+    async def read(self, *_: object) -> object:
         """Entries, or what is raised."""
         if isinstance(self.outcome, Exception):
             raise self.outcome
@@ -58,9 +60,12 @@ class Node:
     ],
     ids=lambda value: type(value).__name__,
 )
-async def test_the_lane_is_woken_after_every_outcome(outcome: object, pause: float) -> None:
+async def test_the_lane_is_woken_after_every_outcome(outcome: object, pause: float, monkeypatch) -> None:
     node: Any = Node(outcome)
-    await StorageNode._fetch(node, cast(PeerLink, node), cast(HostedReplica, node), Fetch(4, 25, 1_000))
+    monkeypatch.setattr(asyncio, "sleep", node.sleep)
+    await EntryFetcher(Tasks(), node, DamagedSegments())._fetch(
+        cast(PeerLink, node), cast(HostedReplica, node), Fetch(4, 25, 1_000)
+    )
     assert node.woken == [4]
     assert node.slept == pause
     assert node.handed == [ENTRIES if outcome is ENTRIES else None]

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from types import SimpleNamespace
-from typing import cast
 from unittest.mock import Mock
 
 import pytest
 
-from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.store import StoreBroken, StoreFull
+from trizone.storagenode.tasks import Tasks
 
 
 class _Stop(Exception):  # noqa: N818
@@ -28,8 +27,8 @@ async def test_nothing_begins_once_the_node_stops() -> None:
     async def run() -> None:
         """As `StorageNode.run`, with one task that an answer comes to while it is cancelled."""
         async with asyncio.TaskGroup() as group:
-            node._group = group
-            StorageNode.start_work(node, work("before"))
+            tasks.group = group
+            tasks.start(work("before"))
             group.create_task(late())
             await asyncio.sleep(0)
             raise _Stop
@@ -38,13 +37,13 @@ async def test_nothing_begins_once_the_node_stops() -> None:
         try:
             await asyncio.Event().wait()
         finally:
-            assert StorageNode.start_work(node, work("while it stops")) is None
+            assert tasks.start(work("while it stops")) is None
 
-    node = cast(StorageNode, SimpleNamespace(_group=None))
+    tasks = Tasks()
     with pytest.raises(ExceptionGroup) as raised:
         await run()
     assert [type(error) for error in raised.value.exceptions] == [_Stop]
-    assert StorageNode.start_work(node, work("after")) is None
+    assert tasks.start(work("after")) is None
     assert begun == ["before"]
 
 

@@ -42,8 +42,8 @@ class Host:
         self.handed: list[tuple[int, int]] = []
         self.replicas = [self._replica(number) for number in range(1, partitions + 1)]
         peers: Any = SimpleNamespace(leads=self.leads, lateness=Lateness(TIMING))
-        host: Any = self
-        self.elections = ElectionTimers(host, peers, TIMING)
+        hand_overs = SimpleNamespace(preferred=lambda _: self.preferred, to=self.hand_over_to, to_any=lambda _: 0)
+        self.elections = ElectionTimers(self.clock, self, self.flusher, hand_overs, peers, TIMING)
 
     def _replica(self, partition: int) -> Any:
         replica = SimpleNamespace(
@@ -78,17 +78,11 @@ class Host:
     def boottime(self) -> float:
         return self.now
 
-    def hosted(self, partition: int) -> Any:
+    def get(self, partition: int) -> Any:
         return self.replicas[partition - 1]
 
-    def hosted_all(self) -> Iterator[Any]:
+    def __iter__(self) -> Iterator[Any]:
         return iter(self.replicas)
-
-    def preferred_leader(self, _: int) -> int:
-        return self.preferred
-
-    def hand_over(self, _: Any) -> int:
-        return 0
 
     def hand_over_to(self, hosted: Any, to: int) -> None:
         self.handed.append((hosted.partition_id, to))

@@ -7,13 +7,14 @@ from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import patch
 
 import pytest
 
 from trizone.storagenode.log.errors import LogUnreadable
 from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.upkeep.repair import RepairHost, Repairs
+from trizone.storagenode.upkeep.repair import Repairs
 
 PARTITION, REPLICA = 7, 901
 
@@ -34,7 +35,6 @@ class Node:
 
     def __init__(self, at: int) -> None:
         self.hosted = FakeHosted()
-        self.log = self
         self.bulk = asyncio.Lock()
         self.asked: list[int] = []
         self._at = at
@@ -44,7 +44,7 @@ class Node:
     def _step(self, number: int) -> None:
         self.hosted.dropped = self.hosted.dropped or number == self._at
 
-    def start_work(self, work: Coroutine[Any, Any, None]) -> None:
+    def start(self, work: Coroutine[Any, Any, None]) -> None:
         """Keep it."""
         self._work.append(work)
 
@@ -74,10 +74,15 @@ class Node:
 
     async def repair(self) -> None:
         """Find the replica damaged, and run what follows."""
-        repairs = Repairs(cast(RepairHost, self), *(cast(Any, self) for _ in range(5)))
+        repairs = Repairs(*[self] * 10)
         repairs.damaged(cast(HostedReplica, self.hosted), "rows are lost", hidden=True, disowned=True)
-        for work in self._work:
-            await work
+        await self.finish()
+
+    async def finish(self) -> None:
+        """Run the work that was started."""
+        with patch("asyncio.sleep", self.sleep):
+            for work in self._work:
+                await work
 
 
 @pytest.mark.parametrize("at", range(4))
@@ -110,11 +115,8 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
         mend=mend,
         run=node.run,
     )
-    Repairs(cast(RepairHost, node), *(fakes for _ in range(5))).damaged(
-        cast(HostedReplica, hosted), "rows are lost", hidden=True
-    )
-    for work in node._work:
-        await work
+    Repairs(*[node] * 5, *[fakes] * 5).damaged(cast(HostedReplica, hosted), "rows are lost", hidden=True)
+    await node.finish()
     assert done == ["discarded", "mended from 902"]
 
 
@@ -141,9 +143,8 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(fails: int, a
         return ()
 
     host: Any = node
-    host.read_log, host.let_go = read_log, lambda _: None
-    Repairs(host, *(host for _ in range(5))).log_damaged(hosted, unreadable)
-    for work in node._work:
-        await work
+    host.read, host.add = read_log, lambda _: None
+    Repairs(*[host] * 10).log_damaged(hosted, unreadable)
+    await node.finish()
     assert done == [*["reads 7 from 51"] * fails, "restored"]
     assert node.asked == asked, "the others are asked when it takes long"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any, cast
@@ -16,18 +16,22 @@ from tests.simulation.virtual_loop import run_virtual
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.transport import Transport, TransportError
+from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import replication_pb2
+from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import Snapshot, SnapshotFolder, SnapshotReader
-from trizone.storagenode.snapshots.installer import Installer, InstallerHost
-from trizone.storagenode.snapshots.keeper import KeeperHost, SnapshotKeeper
+from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.snapshots.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
 from trizone.storagenode.snapshots.source import METHOD, SnapshotSource
+from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.memory_store import MemoryStores
+from trizone.storagenode.tasks import Tasks
 
 PARTITION, REPLICA, LEADER = 7, 901, 902
 SOURCE_NODE, NODE = 1, 2
@@ -81,9 +85,9 @@ class IdleFlusher:
 
 
 class Side:
-    """One node: its disk, snapshots, keeper, and the host that all of them see."""
+    """One node: its disk and snapshots. It also stands for its peers."""
 
-    def __init__(self, node: int, hosted: FakeHosted) -> None:
+    def __init__(self, node: int, hosted: FakeHosted, wire: Wire | None = None) -> None:
         self.node = node
         self.fake = hosted
         self.clock: Clock = SimulatedClock()
@@ -97,26 +101,21 @@ class Side:
         )
         executor = cast(BlockingExecutor, AtOnce())
         space = DiskSpace(settings, SimulatedDisk(), MemoryStores(), self.clock)
-        self.keeper = SnapshotKeeper(cast(KeeperHost, self), self.folder, MemoryStores(), executor, settings, space)
-        self.source = SnapshotSource(self, "c", node, self.folder, self.keeper, executor)
-        self.transport: Transport
-        self.installer = Installer(cast(InstallerHost, self), "c", node, self.folder, self.keeper, executor)
-
-    def hosted(self, partition: int) -> HostedReplica | None:
-        """This node's replica of the partition."""
-        return cast(HostedReplica, self.fake) if partition == PARTITION else None
-
-    def hosted_all(self) -> Iterator[HostedReplica]:
-        """Every replica on this node."""
-        yield cast(HostedReplica, self.fake)
+        clock, replicas, damaged = self.clock, {PARTITION: hosted}, DamagedSegments()
+        self.trimmer = LogTrimmer(settings, clock, self.log, self.flusher, space, replicas, self, damaged)
+        self.pace = Pace(settings.snapshot_bytes_per_second, clock, asyncio.sleep, self.trimmer.hurries)
+        copier = SnapshotCopier(
+            clock, self.log, None, self.flusher, damaged, self.folder, MemoryStores(), executor, space, self.pace
+        )
+        self.keeper = SnapshotKeeper(settings, clock, self.log, space, replicas, copier, self.trimmer, damaged)
+        self.source = SnapshotSource(
+            clock, replicas, copier, self.trimmer, "c", node, self.folder, self.keeper, executor
+        )
+        self.installer = Installer(wire, Tasks(), self, self.flusher, "c", node, self.folder, copier, executor)
 
     def address_of(self, node: int) -> str | None:
         """Where that node listens."""
         return f"node-{node}" if node else None
-
-    async def sleep(self, seconds: float) -> None:
-        """Let time pass."""
-        await asyncio.sleep(seconds)
 
     def put(self, position: int, content: bytes = CONTENT, replica: int = LEADER) -> Snapshot:
         """A durable snapshot on this node."""
@@ -148,9 +147,8 @@ class Transfer:
 
     def __init__(self) -> None:
         self.source = Side(SOURCE_NODE, FakeHosted(FakeReplica(LEADER)))
-        self.target = Side(NODE, FakeHosted(FakeReplica(REPLICA, wanted_snapshot=10)))
         self.wire = Wire(self.source)
-        self.target.transport = cast(Transport, self.wire)
+        self.target = Side(NODE, FakeHosted(FakeReplica(REPLICA, wanted_snapshot=10)), self.wire)
 
     @property
     def chunks(self) -> list[int]:
@@ -271,7 +269,7 @@ def test_a_newer_one_does_not_disturb_the_one_under_way() -> None:
         assert snapshot is not None
         assert snapshot.position == 12
         assert transfer.content() == CONTENT
-        assert transfer.source.keeper.sending == {PARTITION: 12}, "the log after it stays"
+        assert transfer.source.trimmer.sending == {PARTITION: 12}, "the log after it stays"
 
     run(story)
 
@@ -391,7 +389,7 @@ def test_it_is_as_slow_as_it_was_set() -> None:
 @pytest.mark.parametrize("slow_side", ["source", "target"])
 def test_it_arrives_when_one_chunk_takes_longer_than_a_call_may(slow_side, rate):
     async def story(transfer):
-        getattr(transfer, slow_side).keeper.pace.bytes_per_second = rate
+        getattr(transfer, slow_side).pace.bytes_per_second = rate
         transfer.source.put(12)
         loop = asyncio.get_running_loop()
         loop.call_later(2, transfer.source.put, 13, b"a newer snapshot must not restart the transfer")

@@ -1,7 +1,6 @@
 """The TTL sweep spares a just-written item once."""
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
 
 import pytest
 
@@ -11,12 +10,11 @@ from trizone.storagenode.upkeep.ttl import TimeToLive
 
 
 @pytest.mark.parametrize("rewritten", [False, True])
-async def test_an_item_written_already_expired_survives_exactly_one_sweep(rewritten):
+async def test_an_item_written_already_expired_survives_exactly_one_sweep(rewritten, monkeypatch):
     leader, expired = Leader(table=TTL), []
-    hosted = SimpleNamespace(
-        partition=leader.partition, partition_id=1, store=leader.store, serving=True, expire=expired.extend
-    )
-    sweeper = TimeToLive(SimpleNamespace(clock=SimpleNamespace(wall=lambda: NOW), breathe=AsyncMock()), 1.0)
+    hosted = SimpleNamespace(partition=leader.partition, partition_id=1, store=leader.store, owns_keys=True)
+    monkeypatch.setattr("trizone.storagenode.upkeep.ttl._expire", lambda _, keys, _now: expired.extend(keys))
+    sweeper = TimeToLive(SimpleNamespace(wall=lambda: NOW), [], 1.0)
     leader.decide(put(expiring(1, NOW - 60), operation_id=1000), (NOW - 5) * 1000)
     leader.put(expiring(2, NOW - 60))
     leader.apply()

@@ -1,44 +1,58 @@
-"""What a replica needs of the node that it is on."""
+"""What all replicas of a node share, and the events that they emit."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
-from typing import Any, Protocol, TypeVar
+from dataclasses import dataclass
+from typing import Protocol, TypeVar
 
 from trizone.cluster.clock import Clock
-from trizone.replication.messages import Entry, Message
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.reader import LogReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
+from trizone.storagenode.storage.store import Store
+from trizone.storagenode.tasks import Tasks
 
 Hosted = TypeVar("Hosted", contravariant=True)
 """The class of the replicas, which depends on this module."""
 
 
-class Host(Protocol[Hosted]):
-    """What a replica needs of its node."""
+@dataclass(frozen=True, slots=True)
+class ReplicaContext:
+    """The node's clock, tasks, log and disk."""
 
+    settings: StorageNodeSettings
     clock: Clock
+    tasks: Tasks
     log: NodeLog
+    reader: LogReader
     flusher: Flusher
     space: DiskSpace
-    stale_reads: StaleReads
     meters: Meters
-    is_busy: Callable[[], bool]
-    """Whether the load is high enough that long reads must pause between slices."""
-
-    @property
-    def item_collection_bytes_max(self) -> int:
-        """The size limit of an item collection, in tables with local indexes."""
-        ...
+    stale_reads: StaleReads
 
     @property
     def short_of_space(self) -> bool:
-        """Whether writes that may grow the data are to be refused."""
-        ...
+        """Whether the disk has less room than its reserve, or the log more than its bound.
+
+        Reads, deletes and repairs go on, the rest is refused.
+        """
+        return self.space.short or self.flusher.short_of_space or self.log.size > self.settings.log_bytes_max
+
+    def machine(self, store: Store, parent: PartitionMachine | None = None) -> PartitionMachine:
+        """A state machine over `store`, with the node's settings."""
+        limit = self.settings.item_collection_bytes_max
+        return PartitionMachine(store, item_collection_bytes_max=limit, stale=self.stale_reads, parent=parent)
+
+
+class ReplicaEvents(Protocol[Hosted]):
+    """Receives what a replica sends and what happens to it."""
 
     def send(self, hosted: Hosted, message: Message) -> None:
         """Send `message` to its target replica."""
@@ -80,22 +94,10 @@ class Host(Protocol[Hosted]):
         """The replica's deadline may have changed."""
         ...
 
-    def start_work(self, work: Coroutine[Any, Any, None]) -> object:
-        """Run `work` in the background; its failure stops the node."""
-        ...
-
     def damaged(self, hosted: Hosted, reason: str, *, hidden: bool) -> None:
         """Start a repair of corrupt rows. `hidden`: even rows that pass their checksums may be wrong or missing."""
         ...
 
     def log_damaged(self, hosted: Hosted, error: LogCorrupt) -> None:
         """Committed entries are unreadable: rebuild the replica from a peer."""
-        ...
-
-    async def sleep(self, seconds: float) -> None:
-        """Sleep for the given number of seconds."""
-        ...
-
-    async def read_log(self, partition: int, first_position: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries from the node's log, read in a thread."""
         ...

@@ -1,0 +1,56 @@
+"""What a node serves to routers and auto-admin. Callers from another cluster get nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from trizone.cluster import convert
+from trizone.cluster.clock import Clock
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.topology import Topology
+from trizone.cluster.transport import Stream
+from trizone.cluster.wire import node_pb2, storage_pb2
+from trizone.storagenode.reports import Reports
+from trizone.storagenode.requests import RouterConnection
+from trizone.storagenode.serving.dispatch import Dispatcher, refuse_stranger
+
+
+class Endpoints:
+    """`requests` counts the requests received."""
+
+    def __init__(
+        self,
+        settings: StorageNodeSettings,
+        clock: Clock,
+        topology: Callable[[], Topology],
+        reports: Reports,
+        dispatcher: Dispatcher,
+    ) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._topology = topology
+        self._reports = reports
+        self._dispatcher = dispatcher
+        self.requests = 0
+
+    async def answer_catalog(self, message: bytes) -> bytes:
+        """Node/Catalog: the whole catalog."""
+        request = node_pb2.CatalogRequest.FromString(message)
+        if request.cluster_id != self._settings.cluster_id:
+            return b""
+        return convert.update_to_wire(self._topology().full()).SerializeToString()
+
+    async def answer_status(self, message: bytes) -> bytes:
+        """Node/Status: a full report."""
+        request = node_pb2.CatalogRequest.FromString(message)
+        return self._reports.report().SerializeToString() if request.cluster_id == self._settings.cluster_id else b""
+
+    async def serve_requests(self, stream: Stream) -> None:
+        """Storage/Requests: one stream of requests."""
+        await RouterConnection(stream, self._clock, self._settings.slow_request_seconds).serve(self._take_requests)
+
+    def _take_requests(self, batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+        if batch.cluster_id != self._settings.cluster_id:
+            refuse_stranger(batch, connection)
+            return
+        self.requests += self._dispatcher.dispatch(batch, connection)

@@ -1,0 +1,122 @@
+"""Passes the events of a node's replicas to the parts that act on them."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from trizone.replication.messages import Message
+from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.followers.reader_loop import ReaderLoop
+from trizone.storagenode.log.errors import LogCorrupt
+from trizone.storagenode.replica_reports import ReplicaReports
+from trizone.storagenode.replicas.applier import Applier
+from trizone.storagenode.replicas.elections import ElectionTimers
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.splits.coordinator import Coordinator
+from trizone.storagenode.splits.participants import Participants
+from trizone.storagenode.upkeep.repair import Repairs
+
+
+class NodeEvents:
+    """The `ReplicaEvents` of all replicas on a node."""
+
+    def __init__(
+        self,
+        peers: Peers,
+        elections: ElectionTimers,
+        applier: Applier,
+        reports: ReplicaReports,
+        session: AdminSession,
+        readers: ReaderLoop,
+        installer: Installer,
+        repairs: Repairs,
+        participants: Participants,
+        coordinator: Coordinator,
+    ) -> None:
+        self._peers = peers
+        self._elections = elections
+        self._applier = applier
+        self._reports = reports
+        self._session = session
+        self._readers = readers
+        self._installer = installer
+        self._repairs = repairs
+        self._participants = participants
+        self._coordinator = coordinator
+        self.elections_won = 0
+
+    def send(self, hosted: HostedReplica, message: Message) -> None:
+        """Send a vote or an order to its target replica. Delivery is not guaranteed."""
+        link = self._peers.link(hosted.nodes.get(message.to, 0))
+        if link is not None:
+            link.send(hosted, message)
+
+    def wake(self, hosted: HostedReplica, peer: int) -> None:
+        """There are entries for replica `peer`."""
+        link = self._peers.link(hosted.nodes.get(peer, 0))
+        if link is not None:
+            link.wake(hosted, peer)
+
+    def members_changed(self, hosted: HostedReplica) -> None:
+        """Report to auto-admin, and send new voters a beat now so that they confirm the lease."""
+        self._reports.touch(hosted.partition_id)
+        self._session.changed()
+        if hosted.replica.role == "leader":
+            self._elections.beat_soon()
+
+    def committed(self, hosted: HostedReplica) -> None:
+        """The next beats tell how far the leader's log is committed."""
+        for member in hosted.replica.membership.members:
+            node = hosted.node_of(member.replica)
+            if node in self._peers.leads:
+                self._peers.leads[node].commit_moved(hosted.partition_id, hosted.replica.commit)
+
+    def role_changed(self, hosted: HostedReplica) -> None:
+        """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""
+        self._reports.touch(hosted.partition_id)
+        self._elections.after_surge(self._session.changed)
+        if hosted.replica.role == "leader":
+            self.elections_won += hosted.replica.epoch != hosted.led_epoch
+            hosted.led_epoch = hosted.replica.epoch
+            self._coordinator.consider(hosted)
+            self._elections.beat_soon()
+
+    def changed(self, hosted: HostedReplica) -> None:
+        """Wake propagation to the table's indexes and other regions."""
+        self._readers.wake(hosted)
+
+    def sealed(self, hosted: HostedReplica) -> None:
+        """Go on with the replica's split, and report it."""
+        self._participants.of(hosted).wake()
+        self._coordinator.consider(hosted)
+        if not hosted.children_durable:
+            self._reports.touch(hosted.partition_id)
+            self._session.changed()
+
+    def apply_later(self, hosted: HostedReplica, *, soon: bool) -> None:
+        """Schedule the replica to apply its committed entries. `soon`: something waits for them."""
+        if soon:
+            self._applier.soon(hosted)
+        elif hosted.replica.only_epoch_start_unapplied:
+            self._elections.after_surge(partial(self._applier.later, hosted))
+        else:
+            self._applier.later(hosted)
+
+    def install(self, hosted: HostedReplica) -> None:
+        """Get a snapshot for the replica from its leader."""
+        if not self._participants.will_endow(hosted):
+            self._installer.install(hosted)
+
+    def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool) -> None:
+        """Start repairing the replica."""
+        self._repairs.damaged(hosted, reason, hidden=hidden)
+
+    def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
+        """Rebuild the replica from a peer."""
+        self._repairs.log_damaged(hosted, error)
+
+    def watch(self, hosted: HostedReplica) -> None:
+        """The replica's deadline may have changed."""
+        self._elections.watch(hosted)

@@ -1,0 +1,31 @@
+"""The replicas that are open on a node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+
+
+class ReplicaDirectory:
+    """Every part of the node finds replicas here. Only the registry adds and removes them."""
+
+    def __init__(self) -> None:
+        self.open: dict[int, HostedReplica] = {}
+        self.changing: dict[int, int] = {}
+        """Partition → replica that is just being opened or dropped."""
+        self.get: Callable[[int], HostedReplica | None] = self.open.get
+        """This node's replica of a partition."""
+
+    def __iter__(self) -> Iterator[HostedReplica]:
+        return iter(list(self.open.values()))
+
+    def holds(self, partition: int, replica: int) -> bool:
+        """Whether this very replica is here, or is just being opened or dropped."""
+        hosted = self.open.get(partition)
+        return self.changing.get(partition) == replica or (hosted is not None and hosted.replica.replica == replica)
+
+    def close(self) -> None:
+        """Close every store without syncing."""
+        for hosted in self.open.values():
+            hosted.store.close()

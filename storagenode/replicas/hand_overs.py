@@ -1,0 +1,48 @@
+"""Chooses the successor of a leader, and starts the hand-over."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.topology import Topology
+from trizone.replication.lease import NEVER
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import Peers
+
+
+class HandOvers:
+    """Avoids nodes that are short of disk space."""
+
+    def __init__(self, clock: Clock, peers: Peers, topology: Callable[[], Topology]) -> None:
+        self._clock = clock
+        self._peers = peers
+        self._topology = topology
+
+    def to_any(self, hosted: HostedReplica, avoiding: frozenset[int] = frozenset()) -> int:
+        """Hand over to the replica that answered most recently. Returns its id, or 0 if there is none."""
+        avoided = avoiding.union(hosted.replica.sending.installing_peers)
+        heard = {
+            heir: self._peers.last_heard(hosted.node_of(heir))
+            for heir in hosted.replica.elections.heirs
+            if heir not in avoided
+        }
+        others = [other for other in heard if other != hosted.replica.replica and heard[other] > NEVER]
+        others.sort(key=lambda other: (hosted.node_of(other) in self._peers.short_nodes, -heard[other]))
+        if hosted.replica.role != "leader" or not others:
+            return 0
+        hosted.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))
+        return others[0]
+
+    def to(self, hosted: HostedReplica, to: int) -> None:
+        """Hand over leadership to replica `to`."""
+        if hosted.replica.role == "leader":
+            hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
+
+    def preferred(self, partition: int) -> int:
+        """The replica that should lead, as the catalog says, unless its disk is short of space; 0: any."""
+        found = self._topology().partition(partition)
+        if found is None:
+            return 0
+        place = found.replica(found.preferred_leader) if self._peers.short_nodes else None
+        return 0 if place is not None and place.node in self._peers.short_nodes else found.preferred_leader
