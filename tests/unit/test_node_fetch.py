@@ -28,7 +28,9 @@ class Node:
         self.slept = 0.0
         self.handed: list[object] = []
         self.woken: list[int] = []
-        self.replica = SimpleNamespace(fetched=lambda _, entries: entries or None, has_for=lambda _: True)
+        self.replica = SimpleNamespace(
+            sending=SimpleNamespace(fetched=lambda _, entries: entries or None), has_for=lambda _: True
+        )
         self.partition_id = 2
 
     async def read(self, *_: object) -> object:
