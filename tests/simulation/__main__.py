@@ -5,30 +5,38 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from dataclasses import replace
 from multiprocessing import Pool
 from pathlib import Path
 
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scenario import Outcome, Tally
+from tests.simulation.scenarios.splits import draw_plan, run_splits
 from tests.simulation.scenarios.storm import Plan, run_storm
+
+SCENARIOS = {
+    "storm": (lambda _: Plan(), run_storm),
+    "regions": (lambda _: RegionsPlan(), run_regions),
+    "splits": (draw_plan, run_splits),
+}
+"""For each, the plan of a seed and the function that runs it."""
 
 
 def main() -> int:
     """Run the seeds asked for and print what came of them."""
     parser = argparse.ArgumentParser(prog="make sim", description=__doc__)
-    parser.add_argument("--scenario", choices=("storm", "regions"), default="storm", help="one cluster, or several")
+    parser.add_argument(
+        "--scenario", choices=tuple(SCENARIOS), default="storm", help="one cluster, several, or many splits"
+    )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")
-    parser.add_argument("--seconds", type=float, default=Plan().seconds, help="virtual seconds of faults")
+    parser.add_argument("--seconds", type=float, help="virtual seconds of faults")
     parser.add_argument("--limit", type=float, default=1e9, help="begin no more seeds after so many real seconds")
     parser.add_argument("--workers", type=int, default=2, help="processes")
     parser.add_argument("--in-memory", action="store_true", help="stores in memory instead of LMDB")
     parser.add_argument("--trace", type=Path, metavar="FILE", help="write the first seed's trace here")
     options = parser.parse_args()
-    plan: Plan | RegionsPlan = Plan(seconds=options.seconds, in_memory=options.in_memory)
-    if options.scenario == "regions":
-        plan = RegionsPlan(seconds=options.seconds, in_memory=options.in_memory)
-    run = _Runner(plan)
+    run = _Runner(options.scenario, options.seconds, in_memory=options.in_memory)
     seeds = range(options.first, options.first + options.count)
     if options.trace is not None:
         outcome = run(options.first, keep_trace=True)
@@ -47,12 +55,13 @@ def main() -> int:
 class _Runner:
     """Runs of one plan, for a pool."""
 
-    def __init__(self, plan: Plan | RegionsPlan) -> None:
-        self._plan = plan
+    def __init__(self, scenario: str, seconds: float | None, *, in_memory: bool) -> None:
+        self._scenario = scenario
+        self._changes = ({"in_memory": True} if in_memory else {}) | ({} if seconds is None else {"seconds": seconds})
 
     def __call__(self, seed: int, *, keep_trace: bool = False) -> Outcome:
-        plan = self._plan
-        outcome = run_regions(seed, plan) if isinstance(plan, RegionsPlan) else run_storm(seed, plan)
+        plan_of, run = SCENARIOS[self._scenario]
+        outcome = run(seed, replace(plan_of(seed), **self._changes))
         if not keep_trace:
             outcome.trace.forget()
         return outcome

@@ -72,6 +72,7 @@ class SimulatedClient:
                 reply = _reply(answer, doubtful=doubtful, last_sent=last_sent)
                 if reply.error not in _RETRYABLE:
                     return reply
+                self._cluster.server_errors.append(f"{invocation} {operation} failed: {reply.body}")
                 doubtful = True
             await asyncio.sleep(self._random.uniform(0, min(PAUSE_MAX, 0.05 * 2**number)))
         return None

@@ -419,6 +419,7 @@ class SimulatedCluster:
         """What the nodes did in all their lives: elections won, snapshots taken and installed."""
         self.closed = False
         self.failures: list[str] = []
+        self.server_errors: list[str] = []
         self.network = network or SimulatedNetwork(self.random("network"), self.trace)
         names = auto_admin_names(auto_admins, place.prefix)
         nodes = [(place.prefix + name, zone) for name, zone in self.shape.nodes]

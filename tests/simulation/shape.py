@@ -35,6 +35,8 @@ class Shape:
     replace_after: float = REPLACE_SECONDS
     """Seconds that nobody must have heard of a node before its replicas are made anew on others."""
     settings: Mapping[str, Any] = field(default_factory=lambda: {"log_segment_bytes": SEGMENT_BYTES})
+    split_pause: tuple[float, float] | None = None
+    """Seconds between two orders to split during a storm; None for no splits."""
 
     @property
     def nodes(self) -> list[tuple[str, str]]:
@@ -47,8 +49,9 @@ class Shape:
 
     def __str__(self) -> str:
         trims = "" if "log_bytes_max" not in self.settings else ", trims its logs"
+        splits = " that split" if self.split_pause else ""
         admins = f", {self.auto_admins} auto-admins" if self.auto_admins > 1 else ""
-        return f"{'+'.join(map(str, self.zones))} nodes{admins}, {self.partitions} partitions{trims}"
+        return f"{'+'.join(map(str, self.zones))} nodes{admins}, {self.partitions} partitions{splits}{trims}"
 
 
 def draw_shape(random: Random) -> Shape:
@@ -60,4 +63,9 @@ def draw_shape(random: Random) -> Shape:
     settings: dict[str, Any] = {"scrub_interval": SCRUB_SECONDS, "log_segment_bytes": SEGMENT_BYTES}
     if random.random() < 0.75:
         settings |= {**TRIMMING, "log_keep_seconds": random.choice((0.5, 5.0, 20.0))}
-    return Shape(zones, partitions, auto_admins, replace_after, settings)
+    return Shape(zones, partitions, auto_admins, replace_after, settings, draw_split_pause(random))
+
+
+def draw_split_pause(random: Random) -> tuple[float, float] | None:
+    """Half of the clusters split a few times."""
+    return random.choice((None, (1.0, 7.0)))

@@ -97,13 +97,18 @@ def _is_settled(partition: Partition, members: list[HostedReplica]) -> bool:
 
 
 def left_over(cluster: SimulatedCluster) -> list[str]:
-    """Replicas of partitions that were to be dropped, on nodes that are up."""
+    """Replicas of partitions that were to be dropped, and items that sealed ones still hold, on nodes that are up."""
     partitions = topology_of(cluster).partitions
     return [
         f"partition {partition} was dropped, and replica {hosted.replica.replica} is still there"
         for partition, members in replicas_of(cluster).items()
         for hosted in members
         if partition not in partitions or partitions[partition].state not in IN_USE
+    ] + [
+        f"partition {partition} is sealed, and replica {hosted.replica.replica} has not released its items"
+        for partition, members in replicas_of(cluster).items()
+        for hosted in members
+        if hosted.partition.split and not hosted.partition.lineage.released_at
     ]
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Final
 
-from tests.simulation.cluster import CLUSTER_ID
+from tests.simulation.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.faults.disks import unlucky_node
 from trizone.cluster.transport import UnaryHandler
 from trizone.cluster.wire import admin_pb2
@@ -57,19 +57,24 @@ async def drain(storm: Storm) -> None:
 
 async def change_node(storm: Storm, name: str, change: int) -> bool:
     """Ask auto-admin to change a node, whether it has heard it."""
-    member = storm.cluster.auto_admin
+    request = admin_pb2.NodeRequest(cluster_id=CLUSTER_ID, node=name, change=change)
+    answer = await call_admin(storm.cluster, "Admin/Nodes", request)
+    return answer is not None and not admin_pb2.NodeReply.FromString(answer).not_leader
+
+
+async def call_admin(cluster: SimulatedCluster, method: str, request: Any) -> bytes | None:
+    """The answer of the auto-admin that believes it leads; None if there is none in time."""
+    member = cluster.auto_admin
     if member.service is None or member.process is None or not member.service.serving:
-        return False
-    request = admin_pb2.NodeRequest(cluster_id=CLUSTER_ID, node=name)
-    request.change = change  # type: ignore[assignment]
-    answer: list[admin_pb2.NodeReply] = []
+        return None
+    answer: list[bytes] = []
 
-    async def ask(call: UnaryHandler) -> None:  # as by the network: whoever does not lead says so
-        answer.append(admin_pb2.NodeReply.FromString(await call(request.SerializeToString())))
+    async def ask(call: UnaryHandler) -> None:
+        answer.append(await call(request.SerializeToString()))
 
-    asked = member.process.start(ask(member.service._handlers().unary["Admin/Nodes"]))
-    await storm.cluster.until(lambda: asked.done() or not member.up, 2.0)
-    return bool(answer) and not answer[0].not_leader
+    asked = member.process.start(ask(member.service._server.handlers.unary[method]))
+    await cluster.until(lambda: asked.done() or not member.up, 2.0)
+    return answer[0] if answer else None
 
 
 KINDS: Final[dict[str, Callable[[Storm], Coroutine[Any, Any, None]]]] = {

@@ -81,7 +81,7 @@ class Storm:
         self.counts: Counter[str] = Counter()
         self.cluster = cluster
         self._clients = list(clients)
-        self._weights = weights
+        self.weights = weights
         self._pause = pause
         self.random: Random = cluster.random("storm")
         self.unlucky_zone = self.random.choice([node.zone for node in cluster.nodes])
@@ -139,13 +139,16 @@ class Storm:
                 await asyncio.sleep(min(end - loop.time(), self.random.uniform(*self._pause)))
                 if loop.time() >= end:
                     return
-                kinds = list(self._weights)
-                kind = self.random.choices(kinds, [self._weights[each] for each in kinds])[0]
-                self.counts[kind] += 1
-                self.cluster.trace.note(f"fault: {kind}")
-                self.cluster.start_work(self._kinds[kind]())
+                kinds = list(self.weights)
+                self.inject(self.random.choices(kinds, [self.weights[each] for each in kinds])[0])
         finally:
             self.over = True
+
+    def inject(self, kind: str) -> None:
+        """Start one fault now."""
+        self.counts[kind] += 1
+        self.cluster.trace.note(f"fault: {kind}")
+        self.cluster.start_work(self._kinds[kind]())
 
     async def stop_draining(self, name: str) -> None:
         """Nodes that were drained may hold replicas again."""

@@ -32,6 +32,7 @@ from tests.simulation.checkers.replicas import all_served, converged, describe, 
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
 from tests.simulation.client import SimulatedClient
 from tests.simulation.faults.between_regions import DEFAULT_WEIGHTS, BetweenRegions
+from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS as WITHIN
 from tests.simulation.faults.storm import Storm
 from tests.simulation.noticed import noticed_errors
@@ -50,7 +51,7 @@ from tests.simulation.scenarios.scenario import (
     make_table,
     started,
 )
-from tests.simulation.shape import REPLACE_SECONDS, SCRUB_SECONDS, SEGMENT_BYTES, TRIMMING, Shape
+from tests.simulation.shape import REPLACE_SECONDS, SCRUB_SECONDS, SEGMENT_BYTES, TRIMMING, Shape, draw_split_pause
 from tests.simulation.simulated_process import current_process
 from tests.simulation.trace import Trace
 from tests.simulation.virtual_loop import run_virtual
@@ -263,6 +264,8 @@ class _Regions:
         ]
         working += [asyncio.ensure_future(read(region)) for region in self._names if self._streamed]
         storms = [asyncio.ensure_future(storm.run(self._plan.seconds)) for storm in self._storms]
+        for storm in self._storms:
+            storm.cluster.start_work(Splitter(storm).run())
         await self._between.run(self._plan.seconds)
         await asyncio.wait(storms)
         over.set()
@@ -350,4 +353,4 @@ def _shape(random: Random, auto_admins: int) -> Shape:
         settings |= {**TRIMMING, "log_bytes_max": LOG_BYTES_MAX, "log_keep_seconds": random.choice((0.5, 5.0))}
     zones = random.choice(((1, 1, 1), (1, 1, 1), (1, 2, 1)))
     replace_after = random.choice((3.0, REPLACE_SECONDS))
-    return Shape(zones, random.choice((1, 2, 3)), auto_admins, replace_after=replace_after, settings=settings)
+    return Shape(zones, random.choice((1, 2, 3)), auto_admins, replace_after, settings, draw_split_pause(random))

@@ -17,6 +17,7 @@ from unittest.mock import patch
 from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, unequal_replicas
 from tests.simulation.client import SimulatedClient
 from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
 from tests.simulation.leases import Leases
 from tests.simulation.noticed import noticed_errors
@@ -56,6 +57,8 @@ class StormPlan:
     pause: tuple[float, float] = (0.2, 2.2)
     in_memory: bool = False
     silence: float = 0.5
+    server_errors: bool = True
+    """Whether the faults excuse responses with a status of 500 or above."""
 
 
 class Scenario(ABC):
@@ -104,6 +107,8 @@ class Scenario(ABC):
             self.violations.append(str(failed))
         await self.cluster.close()
         self.violations += self.cluster.failures
+        if not self._plan.server_errors:
+            self.violations += self.cluster.server_errors[:3]
         if self.cluster.totals["damage found"] and not any(self.storm.counts[kind] for kind in DAMAGING):
             self.violations.append("rows were damaged, and nothing had damaged them")
 
@@ -117,6 +122,7 @@ class Scenario(ABC):
                 await asyncio.sleep(random.uniform(*self._plan.think))
 
         working = [asyncio.ensure_future(work(number, step)) for number, step in enumerate(self.work())]
+        self.cluster.start_work(Splitter(self.storm).run())
         await self.storm.run(self._plan.seconds)
         over.set()
         await self.storm.heal()

@@ -1,0 +1,42 @@
+"""Short runs of the storm and the bank in which partitions split several times a second."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from dataclasses import replace
+from random import Random
+from typing import Final
+
+from tests.simulation.scenarios import bank, storm
+from tests.simulation.scenarios.scenario import Mutate, Outcome
+from tests.simulation.shape import draw_shape
+
+SECONDS: Final = 4.0
+SPLIT_PAUSE: Final = (0.02, 0.6)
+HARMLESS: Final = {"lost clients": 4.0, "kill auto-admin": 1.0, "kill router": 1.0, "hand over": 1.0}
+"""Faults under which no request may get a server error."""
+
+
+def draw_plan(seed: int) -> storm.Plan | bank.Plan:
+    """A third of the seeds run transactions. One in eight has only harmless faults."""
+    random = Random(f"{seed}/splits")
+    zones = random.choice(((1, 1, 1), (1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 1)))
+    shape = replace(draw_shape(random), zones=zones, partitions=random.choice((1, 1, 2)), split_pause=SPLIT_PAUSE)
+    common = {"seconds": SECONDS, "clients": 4, "think": (0.01, 0.2), "pause": (0.2, 1.4), "shape": shape}
+    common["in_memory"] = random.random() < 0.5
+    if random.random() < 1 / 8:
+        keeps_answers = replace(shape, settings={**shape.settings, "log_keep_seconds": 20.0})
+        common |= {"weights": HARMLESS, "server_errors": False, "shape": keeps_answers}
+    if random.random() < 1 / 3:
+        return bank.Plan(**common)
+    features = replace(storm.draw_features(random), indexed=random.random() < 0.5)
+    return storm.Plan(**common, features=features)
+
+
+def run_splits(seed: int, plan: storm.Plan | bank.Plan | None = None, mutate: Mutate = nullcontext) -> Outcome:
+    """Run one seed from beginning to end. `mutate` breaks the code under test for the time of the run."""
+    plan = plan or draw_plan(seed)
+    if isinstance(plan, storm.Plan):
+        return replace(storm.run_storm(seed, plan, mutate), scenario="splits")
+    found = bank.run_bank(seed, plan, mutate)
+    return Outcome(seed, f"{plan.shape}; transactions", found.violations, found.tally, found.trace, "splits")
