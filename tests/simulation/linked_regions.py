@@ -22,9 +22,9 @@ PATIENCE = 25.0
 class LinkedRegions:
     """One cluster and one client for each region."""
 
-    def __init__(self, *names: str, auto_admins: int = 1, seed: int = 1) -> None:
+    def __init__(self, *names: str, auto_admins: int = 1, seed: int = 1, settings: Any = ()) -> None:
         self.network = RegionsNetwork(Random(seed), Trace())
-        shape = Shape(partitions=1, auto_admins=auto_admins)
+        shape = Shape(partitions=1, auto_admins=auto_admins, settings={**Shape().settings, **dict(settings)})
         self.clusters = {
             name: RegionCluster(
                 seed, None, name, names, self.network, shape=shape, silence=0.5, replicators=1, settings={}
@@ -67,14 +67,13 @@ class LinkedRegions:
         assert not reply.error or reply.doubtful, reply
         return reply.body
 
-    async def create(self, region: str) -> None:
-        await self.call(
-            region,
-            "CreateTable",
-            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
-            BillingMode="PAY_PER_REQUEST",
-        )
+    async def create(self, region: str, **definition: Any) -> None:
+        plain = {
+            "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+            "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+            "BillingMode": "PAY_PER_REQUEST",
+        }
+        await self.call(region, "CreateTable", **plain | definition)
         await self.until(lambda: (table := self.topology(region).table_named(TABLE)) and table.status == "ACTIVE")
 
     async def update_replica(self, region: str, action: str, other: str) -> None:
@@ -88,7 +87,7 @@ class LinkedRegions:
         await self.until(lambda: all(self.states(region) == active for region in self.clusters))
 
 
-def run(story: Callable[[LinkedRegions], Awaitable[None]], *names: str, **options: int) -> None:
+def run(story: Callable[[LinkedRegions], Awaitable[None]], *names: str, **options: Any) -> None:
     """Run `story` on regions that are not started yet."""
 
     async def whole() -> None:
