@@ -9,8 +9,8 @@ After a split a reader finishes the sealed parent before it starts on a child, w
 from __future__ import annotations
 
 import asyncio
-import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
@@ -25,14 +25,13 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.change_readers import NO_READERS, ChangeReaders
 from trizone.storagenode.state.change_slices import has_change, read_changes
 from trizone.storagenode.state.index_commands import encode_read
+from trizone.storagenode.storage.store import StoreBroken
 
 TICK_SECONDS: Final = 5.0
 PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a failed request or rereading damaged rows."""
 CHECKS_PER_RETENTION: Final = 10
 CHECK_SECONDS_MAX: Final = 60.0
-
-_log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True, eq=False)
@@ -127,7 +126,8 @@ class ReaderLoop:
             self._any_woken.clear()
             woken, self._woken = self._woken, {}
             for hosted in woken:
-                self.advance(hosted)
+                with self._reporting_damage(hosted):
+                    self.advance(hosted)
                 await asyncio.sleep(0)
 
     async def _run_paused(self) -> None:
@@ -143,8 +143,18 @@ class ReaderLoop:
             await asyncio.sleep(seconds)
             leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
             for hosted in dict.fromkeys((*self._led, *leaders)):
-                visit(hosted)
+                with self._reporting_damage(hosted):
+                    visit(hosted)
                 await asyncio.sleep(0)
+
+    @contextmanager
+    def _reporting_damage(self, hosted: HostedReplica) -> Iterator[None]:
+        """Have a damaged replica repaired, and try again. Readers never skip a row."""
+        try:
+            yield
+        except (CorruptItem, StoreBroken) as error:
+            hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+            self.wake_later(hosted)
 
     # --- one partition ---
 
@@ -177,11 +187,9 @@ class ReaderLoop:
         led = self._open(hosted)
         for each in led.readers.values() if led is not None else ():
             before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf
-            try:
+            with self._reporting_damage(hosted):
                 if (entry := each.feed.expire(before_ms)) is not None:
                     hosted.propose(entry)
-            except CorruptItem as error:
-                _log.error("partition %d cannot expire its changes: %s", hosted.partition_id, error)
 
     def _open(self, hosted: HostedReplica) -> _LedPartition | None:
         """Open and close feeds to match the replica's role and applied state. None if it has none to run."""
@@ -219,15 +227,12 @@ class ReaderLoop:
             if each.parent is None and (after := each.feed.wants()) is not None and after < applied:
                 by_position.setdefault(after, []).append(each)
         for after, readers in by_position.items():
-            try:
+            with self._reporting_damage(hosted):
                 changes = read_changes(hosted.store, after)
                 for each in readers:
                     each.feed.take(changes)
                     each.items += changes.items
                 more = more or changes.more
-            except CorruptItem as error:
-                _log.error("partition %d cannot read its changes: %s", hosted.partition_id, error)
-                self.wake_later(hosted)
         return more
 
     def _fill(self, hosted: HostedReplica, each: _OpenReader) -> None:

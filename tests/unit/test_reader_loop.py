@@ -1,16 +1,23 @@
 """The reader loop, with a consumer that records what it is given."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
 from tests.property.index_world import INDEXED, ROWS, Leader, Log
 from tests.unit.router_fakes import ManualClock
+from tests.unit.split_samples import child_store, seal_entry
+from trizone.cluster.key_range import ALL_KEYS, Split
+from trizone.cluster.topology import PartitionState
 from trizone.storagenode.followers.feed import Consumer, Feed
 from trizone.storagenode.followers.reader_loop import ReaderLoop
 from trizone.storagenode.state.change_readers import INDEX, index_reader
 from trizone.storagenode.state.index_commands import encode_touch
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import WriteBatch
 
+ACTIVE, SEALED, DROPPED = PartitionState.ACTIVE, PartitionState.SEALED, PartitionState.DROPPED
 NAME = index_reader(ROWS)
 
 
@@ -85,3 +92,31 @@ async def test_many_failed_requests_cause_one_retry(loop, leader):
         await sends.get()
         assert sends.empty()
     running.cancel()
+
+
+def test_a_damaged_change_row_is_reported_for_repair_and_not_skipped(loop, leader):
+    first, _ = change(leader), change(leader)
+    key = layout.change_key(first)
+    leader.store.write(WriteBatch(leader.store.applied(), rows={key: leader.store.row(key)[:-1] + b"?"}))
+    leader.events = Mock()
+    loop.advance(leader)
+    assert leader.events.damaged.call_count == 1
+    assert loop.feed(leader, NAME).positions == []
+
+
+@pytest.mark.parametrize(
+    ("known", "starts"),
+    [({}, False), ({30: ACTIVE}, True), ({10: DROPPED, 30: ACTIVE}, True), ({10: SEALED, 30: ACTIVE}, False)],
+)
+def test_a_child_starts_without_an_answer_only_if_its_parent_was_dropped(leader, known, starts):
+    leader.apply(leader.propose(seal_entry(Split(b"m" * 16, 30, 31), ALL_KEYS, 2)))
+    leader.log.first_state = lambda: child_store(leader.store, 10, ALL_KEYS)
+    child, requests = Leader(30, leader.log, 1), Mock()
+    requests.topology.partition = {id_: Mock(state=state) for id_, state in known.items()}.get
+    loop = ReaderLoop(ManualClock(), list, requests, lambda: None)
+    loop.register(INDEX, Consumer(Recorder))
+    position = change(child)
+    for _ in range(2):
+        loop.advance(child)
+        child.apply(len(child.log.entries))
+    assert loop.feed(child, NAME).positions == ([position] if starts else [])

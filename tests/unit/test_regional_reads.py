@@ -7,6 +7,8 @@ import pytest
 
 from tests.unit.partition_samples import NOW_MS, TABLE, Leader, item, key
 from tests.unit.regional_samples import EAST, SOUTH, WEST, append, global_table, row, take, tombstones
+from tests.unit.split_samples import child_store, seal_entry
+from trizone.cluster.key_range import ALL_KEYS, Split
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp, stamp_milliseconds
 from trizone.dynamo.regions import replica_of
@@ -239,3 +241,15 @@ def test_only_the_changes_of_a_global_table_are_kept_for_regions() -> None:
     leader.put(item("a", 1))
     leader.apply()
     assert not leader.partition.readers
+
+
+def test_no_stamp_is_settled_while_a_region_lacks_changes_of_the_parent(east: Leader) -> None:
+    def settled(leader: Leader) -> int:
+        return reads.state_of(leader.store, leader.partition.readers, number(WEST), leader.position).settled
+
+    east.put(item("a", 1))
+    sealed_at = append(east, seal_entry(Split(b"m" * 16, 30, 31), ALL_KEYS, east.position + 1))
+    child = Leader(child_store(east.store, 10, ALL_KEYS))
+    assert settled(east) == settled(child) == 0
+    append(child, encode_read({region_reader(number(WEST)): sealed_at}))
+    assert stamp_milliseconds(settled(child)) == NOW_MS
