@@ -21,6 +21,9 @@ under test, or of the faults, makes another run of the same seed."""
 REGIONS_FAILED: Final = (6, 37)
 """The same for `make sim ARGS="--scenario regions"`."""
 
+SPLITS_FAILED: Final = ()
+"""The same for `--scenario splits`."""
+
 _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
 _ROOT: Final = Path(__file__).resolve().parents[2]

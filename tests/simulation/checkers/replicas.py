@@ -45,7 +45,11 @@ def replicas_of(cluster: SimulatedCluster) -> dict[int, list[HostedReplica]]:
 
 def owners_of(cluster: SimulatedCluster) -> dict[int, list[HostedReplica]]:
     """The replicas of the partitions that have not split."""
-    return {id_: members for id_, members in replicas_of(cluster).items() if id_ not in cluster.agreed.seals}
+    return {
+        id_: members
+        for id_, members in replicas_of(cluster).items()
+        if not any(each.partition.split for each in members)
+    }
 
 
 def keys_of(cluster: SimulatedCluster, hosted: HostedReplica) -> KeyRange:

@@ -7,12 +7,15 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
+from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.scenarios import bank, storm
 from tests.simulation.scenarios.scenario import Mutate, Outcome
 from tests.simulation.shape import draw_shape
 
 SECONDS: Final = 4.0
 SPLIT_PAUSE: Final = (0.02, 0.6)
+WEIGHTS: Final = {**DEFAULT_WEIGHTS, "slow way from a router": 8.0, "lost clients": 8.0}
+"""Every fault, and more of those that leave requests, retries and marks pending at a seal."""
 HARMLESS: Final = {"lost clients": 4.0, "kill auto-admin": 1.0, "kill router": 1.0, "hand over": 1.0}
 """Faults under which no request may get a server error."""
 
@@ -23,7 +26,7 @@ def draw_plan(seed: int) -> storm.Plan | bank.Plan:
     zones = random.choice(((1, 1, 1), (1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 1)))
     shape = replace(draw_shape(random), zones=zones, partitions=random.choice((1, 1, 2)), split_pause=SPLIT_PAUSE)
     common = {"seconds": SECONDS, "clients": 4, "think": (0.01, 0.2), "pause": (0.2, 1.4), "shape": shape}
-    common["in_memory"] = random.random() < 0.5
+    common |= {"in_memory": random.random() < 0.5, "weights": WEIGHTS}
     if random.random() < 1 / 8:
         keeps_answers = replace(shape, settings={**shape.settings, "log_keep_seconds": 20.0})
         common |= {"weights": HARMLESS, "server_errors": False, "shape": keeps_answers}
