@@ -27,7 +27,7 @@ class Orders:
         """The units that were admitted."""
         item = {"p": {"S": key or str(next(self._keys))}, "v": {"S": "x" * (units * 1024 - 100)}}
         answer = await self.call("PutItem", invocation, Item=item)
-        assert not answer or answer["__type"].endswith("#ProvisionedThroughputExceededException"), answer
+        assert not answer or "ThrottlingReasons" in answer or "throttlingReasons" in answer, answer
         return 0 if answer else units
 
     async def load(self, seconds, per_second, units, key=lambda _: None):
@@ -42,19 +42,20 @@ def throughput(write):
     return {"ProvisionedThroughput": {"ReadCapacityUnits": 1, "WriteCapacityUnits": write}}
 
 
-def run(story, write_units, partitions=1, routers=1, auto_admins=1):
+def run(story, write_units, partitions=1, routers=1, auto_admins=1, **settings):
     async def whole():
         cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(auto_admins=auto_admins))
         for member in cluster.auto_admins:
             member._settings = msgspec.structs.replace(
-                member._settings, throttling="dynamodb", partitions_per_provisioned_table=partitions
+                member._settings, throttling="dynamodb", partitions_per_provisioned_table=partitions, **settings
             )
         cluster.start()
         try:
             assert await cluster.until(lambda: len(cluster.auto_admin.service.topology.nodes) == 3, 30)
             assert await cluster.until(lambda: all(router.ready for router in cluster.routers), 30)
             orders = Orders(cluster)
-            table = new_table("orders", "p:S", BillingMode="PROVISIONED", **throughput(write_units))
+            billing = {"BillingMode": "PROVISIONED", **throughput(write_units)} if write_units else {}
+            table = new_table("orders", "p:S", **billing)
             assert "TableDescription" in await orders.call("CreateTable", **table)
             await story(orders)
         finally:
@@ -133,6 +134,15 @@ def test_raised_units_apply_at_once_and_the_load_includes_refused_units():
         assert await orders.load(4, 5, 10) == 200
 
     run(story, 1)
+
+
+def test_an_on_demand_table_grows_to_twice_its_previous_peak():
+    async def story(orders):
+        assert await orders.load(5, 30, 2) == pytest.approx(6 * 20, rel=0.2)
+        await orders.load(125, 4, 4)
+        assert await orders.load(10, 30, 2) == pytest.approx(11 * 2 * 16, rel=0.15)
+
+    run(story, None, on_demand_write_units=20, warm_throughput_delay=0)
 
 
 def test_contributor_insights_pass_through_their_states():
