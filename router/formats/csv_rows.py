@@ -72,7 +72,8 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
     first = lines[filled[0]].strip()[:200]
     if not is_decoded(first):
         raise FileError(NOT_UTF8)
-    raise FileError(f"No header names the key columns ({', '.join(options.keys)}); the first line is {first!r}")
+    keys = ", ".join(options.keys)
+    raise FileError(f"No header names the key columns ({keys}), which are case-sensitive; the first line is {first!r}")
 
 
 class _Lines:

@@ -39,6 +39,8 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
     kms_key: str | None = None
     since: float | None = None
     view: str = "NEW_AND_OLD_IMAGES"
+    names_type: bool = True
+    """A full export's manifest has an `exportType` only if the request had one."""
 
     def key(self, name: str) -> str:
         """The key of a file in the export's own folder."""
@@ -83,12 +85,12 @@ def data_files(manifest: bytes) -> list[DataFile]:
 
 
 def _summary(export: Export, items: int, size: int, ended: float) -> dict[str, Any]:
-    times, kind = {"exportTime": _iso(export.time)}, {}
+    times, kind = {"exportTime": _iso(export.time)}, {"exportType": "FULL_EXPORT"} if export.names_type else {}
     if export.since is not None:
         times = {"exportFromTime": _iso(export.since), "exportToTime": _iso(export.time)}
         kind = {"outputView": export.view, "exportType": "INCREMENTAL_EXPORT"}
     return {
-        "version": "2023-08-01" if kind else "2020-06-30",
+        "version": "2020-06-30" if export.since is None else "2023-08-01",
         "exportArn": export.arn,
         "startTime": _iso(export.started),
         "endTime": _iso(ended),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 from typing import IO
 
 from trizone.router.formats.csv_rows import csv_rows
@@ -22,7 +23,7 @@ def read_rows(file: IO[bytes], options: ReadOptions) -> Rows:
             line = line + 1 if row is None else row.line
             if row is not None and row.malformed and not options.lenient:
                 return
-    except FileError as error:
+    except (FileError, csv.Error) as error:
         yield FileRow(line + 1, error=f"{error}; the rest of the file is skipped", malformed=True)
 
 

@@ -50,4 +50,5 @@ def export_of(job: Job) -> Export:
         format=request["ExportFormat"],
         sse_algorithm=request["S3SseAlgorithm"],
         kms_key=request.get("S3SseKmsKeyId"),
+        names_type="ExportType" in request,
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import gzip
 import hashlib
@@ -14,6 +15,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from trizone import Cluster
+from trizone.cluster.requests.executor import Executor
+from trizone.dynamo.keys import partition_hash
 
 KEYS = {
     "AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "N"}],
@@ -128,7 +131,8 @@ def test_an_export_obeys_its_filter(client, bucket, member, text, keys):
         "ExpressionAttributeValues": {":n": {"N": "2"}},
     }
     request = {"TableArn": new_table(client, 5), "S3Bucket": bucket.name, "FilterSpecification": wanted}
-    ended(client, client.export_table_to_point_in_time(**request))
+    ended(client, client.export_table_to_point_in_time(**request, ExportType="FULL_EXPORT"))
+    assert json.loads(next(bucket.rglob("manifest-summary.json")).read_text())["exportType"] == "FULL_EXPORT"
     (file,) = bucket.rglob("*.gz")
     assert sorted(gzip.decompress(file.read_bytes()).decode().split()) == lines(keys).replace(" ", "").split()
 
@@ -241,3 +245,30 @@ def test_a_bulk_put_replaces_items_and_reports_errors(client, bucket):
         start_bulk(client, table, bucket, ClientToken="t", MaxWriteRequestUnits=2000)
     with pytest.raises(ClientError, match="not in progress"):
         client.cancel_bulk_operation(BulkOperationArn=done["BulkOperationArn"])
+
+
+def test_jobs_follow_a_split_that_overtakes_a_call(archive, bucket, monkeypatch):
+    def split_first(method, operation, key):
+        """Split the partition of `key` after a job has planned its call."""
+        original = getattr(Executor, method)
+
+        async def overtaken(self, calls):
+            first = calls[0] if isinstance(calls, list) else calls
+            if type(first.operation).__name__ == operation and key not in split:
+                split.append(key)
+                await asyncio.to_thread(cluster.split, "splitting", key)
+            return await original(self, calls)
+
+        monkeypatch.setattr(Executor, method, overtaken)
+
+    split = []
+    low, high = sorted(range(300), key=lambda number: partition_hash("N", str(number)))[20:60:20]
+    split_first("call_all", "Writes", high)
+    split_first("call", "Query", low)
+    (bucket / "in").write_text(lines(range(300)))
+    with Cluster(settings={"archive": archive.as_uri()}) as cluster:
+        client = cluster.client()
+        table = ended(client, start_import(client, bucket.name, name="splitting"))["TableArn"]
+        export = ended(client, client.export_table_to_point_in_time(TableArn=table, S3Bucket=bucket.name))
+    assert (export["ItemCount"], split) == (300, [high, low])
+    assert len(set(gzip.decompress(next(bucket.rglob("*.gz")).read_bytes()).split())) == 300
