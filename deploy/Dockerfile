@@ -20,8 +20,8 @@ FROM ${PYTHON_IMAGE}
 # The folders exist and are the user's, so that new volumes mounted there are too.
 RUN groupadd --gid 10001 trizone \
     && useradd --uid 10001 --gid trizone --home-dir /data --no-create-home --shell /usr/sbin/nologin trizone \
-    && mkdir /data /cluster \
-    && chown trizone:trizone /data /cluster
+    && mkdir /data /cluster /archive \
+    && chown trizone:trizone /data /cluster /archive
 COPY --from=build /opt/trizone /opt/trizone
 COPY deploy/healthcheck.py /opt/trizone/healthcheck.py
 ENV PATH=/opt/trizone/bin:$PATH \

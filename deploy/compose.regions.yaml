@@ -80,8 +80,9 @@ services:
       TRIZONE_AUTH: enforce
       TRIZONE_CREDENTIALS_FILE: /cluster/admin.toml
       TRIZONE_KEY_FILE: /cluster/access-keys.key
+      TRIZONE_ARCHIVE: file:///archive
     ports: ["127.0.0.1:8001:8000"]
-    volumes: ["us-cluster:/cluster:ro"]
+    volumes: ["us-cluster:/cluster:ro", "us-archive:/archive"]
   us-replicator:
     <<: *us
     hostname: us-replicator
@@ -128,8 +129,9 @@ services:
       TRIZONE_AUTH: enforce
       TRIZONE_CREDENTIALS_FILE: /cluster/admin.toml
       TRIZONE_KEY_FILE: /cluster/access-keys.key
+      TRIZONE_ARCHIVE: file:///archive
     ports: ["127.0.0.1:8002:8000"]
-    volumes: ["eu-cluster:/cluster:ro"]
+    volumes: ["eu-cluster:/cluster:ro", "eu-archive:/archive"]
   eu-replicator:
     <<: *eu
     hostname: eu-replicator
@@ -149,11 +151,13 @@ networks:
 
 volumes:
   us-cluster: {}
+  us-archive: {}
   us-auto-admin: {}
   us-zone-a: {}
   us-zone-b: {}
   us-zone-c: {}
   eu-cluster: {}
+  eu-archive: {}
   eu-auto-admin: {}
   eu-zone-a: {}
   eu-zone-b: {}

@@ -45,6 +45,7 @@ networks:
 
 volumes:
   cluster: {}
+  archive: {}
   auto-admin: {}
   zone-a: {}
   zone-b: {}

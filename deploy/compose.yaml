@@ -106,7 +106,8 @@ services:
       TRIZONE_AUTH: ${TRIZONE_AUTH:-enforce}
       TRIZONE_CREDENTIALS_FILE: /cluster/admin.toml
       TRIZONE_KEY_FILE: /cluster/access-keys.key
-    volumes: ["cluster:/cluster:ro"]
+      TRIZONE_ARCHIVE: file:///archive
+    volumes: ["cluster:/cluster:ro", "archive:/archive"]
 
   haproxy:
     image: haproxy:2.8
@@ -174,6 +175,7 @@ networks:
 
 volumes:
   cluster: {}
+  archive: {}
   auto-admin-1: {}
   auto-admin-2: {}
   auto-admin-3: {}

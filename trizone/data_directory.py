@@ -26,8 +26,8 @@ from trizone.errors import CommandError
 
 FORMAT = 1
 REGIONS_FILE = "regions.json"
-OWN_NAMES = {"lock", "config", "logs"}
-"""The entries that a first start creates before it writes cluster.json."""
+OWN_NAMES = {"lock", "config", "logs", "archive"}
+"""The entries that a first start creates before it writes cluster.json, and the one that users may fill first."""
 LOCK_PATIENCE_S = 3.0
 """After a launcher was killed, its children need a moment to follow it."""
 
