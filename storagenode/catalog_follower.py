@@ -9,14 +9,14 @@ from trizone.cluster.topology import CatalogUpdate, NodePlace, UpdateRefused
 from trizone.cluster.wire import common_pb2
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.meters import Meters
-from trizone.storagenode.catalog_view import CatalogView
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.followers.reader_loop import ReaderLoop
 from trizone.storagenode.identity import Identity
+from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.splits.coordinator import Coordinator
+from trizone.storagenode.splits.coordinator import SplitCoordinator
 
 _log = logging.getLogger(__name__)
 
@@ -27,13 +27,13 @@ class CatalogFollower:
     def __init__(
         self,
         identity: Identity,
-        catalog: CatalogView,
+        catalog: LocalCatalog,
         peers: Peers,
         replicas: ReplicaDirectory,
         registry: Replicas,
         writer: CatalogWriter,
         meters: Meters,
-        coordinator: Coordinator,
+        coordinator: SplitCoordinator,
         readers: ReaderLoop,
         session: AdminSession,
     ) -> None:

@@ -15,7 +15,9 @@ def waiting_for(node: StorageNode) -> str:
     ids = {place.id for place in topology.nodes.values() if place.name == node.settings.name} | {own}
     now, behind = node.clock.boottime(), 0
     for partition in topology.partitions.values():
-        if partition.state is PartitionState.ACTIVE and any(place.node in ids for place in partition.wanted_voters):
+        if partition.state is not PartitionState.DROPPED and any(
+            place.node in ids for place in partition.wanted_voters
+        ):
             hosted = node.replicas.get(partition.id)
             behind += hosted is None or not hosted.replica.in_sync(now)
     return f"replicas that are not in sync: {behind}" if behind else ""

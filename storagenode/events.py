@@ -14,7 +14,7 @@ from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.splits.coordinator import Coordinator
+from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.participants import Participants
 from trizone.storagenode.upkeep.repair import Repairs
 
@@ -33,7 +33,7 @@ class NodeEvents:
         installer: Installer,
         repairs: Repairs,
         participants: Participants,
-        coordinator: Coordinator,
+        coordinator: SplitCoordinator,
     ) -> None:
         self._peers = peers
         self._elections = elections

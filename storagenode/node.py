@@ -30,15 +30,15 @@ from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.reporter import UsageReporter
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.catalog_follower import CatalogFollower
-from trizone.storagenode.catalog_view import CatalogView
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.followers.followers import Followers
 from trizone.storagenode.followers.propagation import NodeCatalog
 from trizone.storagenode.identity import start_identity
+from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.directory import ReplicaDirectory
@@ -67,7 +67,7 @@ from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.pressure import Pressure
 from trizone.storagenode.splits.children import Children
-from trizone.storagenode.splits.coordinator import Coordinator
+from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.live_copy import LiveCopies
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.participant import Participant
@@ -115,7 +115,7 @@ class StorageNode:
         self.settings = settings
         self.clock = seams.clock
         self.transport = seams.transport
-        self._catalog = CatalogView()
+        self._catalog = LocalCatalog()
         self.timing = Timing(
             beat=settings.beat_interval,
             lease=settings.lease,
@@ -240,7 +240,7 @@ class StorageNode:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
         self.flusher = Flusher(self.log, self._seams.log_executor, clock)
-        self._reader = LogReader(self.log, self._seams.executor)
+        self._reader = EntryReader(self.log, self._seams.executor)
         self.damaged_segments = DamagedSegments()
         fetcher = EntryFetcher(self.tasks, self._reader, self.damaged_segments)
         self.peers = Peers(
@@ -328,7 +328,9 @@ class StorageNode:
         self.participants = Participants(self.identity, replicas, self.space, self.tasks, participant)
         members = MemberCalls(self.identity, self.participants, self.peers, self.transport, clock)
         sealing = Sealing(replicas, clock, self.elections.beat_soon)
-        self.coordinator = Coordinator(members, sealing, topology, clock, self.tasks, self.settings.log_keep_seconds)
+        self.coordinator = SplitCoordinator(
+            members, sealing, topology, clock, self.tasks, self.settings.log_keep_seconds
+        )
 
     def _build_registry(self) -> None:
         settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.followers.loop

@@ -11,9 +11,9 @@ from trizone.cluster.convert import node_to_wire
 from trizone.cluster.cpu import CpuUse
 from trizone.cluster.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
-from trizone.storagenode.catalog_view import CatalogView
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.identity import Identity
+from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.replica_reports import ReplicaReports
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.peers import Peers
@@ -69,7 +69,7 @@ class Reports:
         identity: Identity,
         place: Callable[[], NodePlace],
         clock: Clock,
-        catalog: CatalogView,
+        catalog: LocalCatalog,
         space: DiskSpace,
         peers: Peers,
         replicas: ReplicaDirectory,

@@ -9,7 +9,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.log.node_log import NodeLog
 
 
-class LogReader:
+class EntryReader:
     """Runs `NodeLog.read` in a thread."""
 
     def __init__(self, log: NodeLog, executor: BlockingExecutor) -> None:

@@ -11,7 +11,7 @@ from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
@@ -31,7 +31,7 @@ class ReplicaContext:
     clock: Clock
     tasks: Tasks
     log: NodeLog
-    reader: LogReader
+    reader: EntryReader
     flusher: Flusher
     space: DiskSpace
     meters: Meters

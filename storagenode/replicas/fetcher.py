@@ -8,7 +8,7 @@ import logging
 from trizone.replication.effects import Fetch
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 from trizone.storagenode.tasks import Tasks
@@ -22,7 +22,7 @@ _log = logging.getLogger(__name__)
 class EntryFetcher:
     """Hands the entries to the link's bulk lane."""
 
-    def __init__(self, tasks: Tasks, reader: LogReader, damaged_segments: DamagedSegments) -> None:
+    def __init__(self, tasks: Tasks, reader: EntryReader, damaged_segments: DamagedSegments) -> None:
         self._tasks = tasks
         self._reader = reader
         self._damaged_segments = damaged_segments

@@ -8,7 +8,7 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.admission import grows_data
@@ -31,7 +31,7 @@ class WriteHandler:
         self,
         clock: Clock,
         tasks: Tasks,
-        log: LogReader,
+        log: EntryReader,
         pressure: Pressure,
         find: Callable[[int], HostedReplica | None],
     ) -> None:

@@ -18,7 +18,7 @@ from trizone.cluster.executor import BlockingExecutor
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
@@ -54,7 +54,7 @@ class SnapshotCopier:
         self,
         clock: Clock,
         log: NodeLog,
-        reader: LogReader,
+        reader: EntryReader,
         flusher: Flusher,
         damaged_segments: DamagedSegments,
         folder: SnapshotFolder,

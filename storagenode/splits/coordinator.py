@@ -29,6 +29,8 @@ from trizone.storagenode.tasks import Tasks
 POLL_SECONDS: Final = 0.05
 WAIT_SECONDS: Final = 0.5
 """The polling interval while a split is blocked, and after the seal."""
+WAIT_SECONDS_MAX: Final = 5.0
+"""The interval grows to this as a sealed partition ages. One with a stream stays for a day."""
 SEARCH_PAUSE_SECONDS: Final = 0.002
 
 OUTSIDE: Final = "The cut is not inside the partition's key range."
@@ -38,7 +40,7 @@ MEMBERS_CHANGE: Final = "The partition's replicas are being moved."
 NO_MAJORITY: Final = "Too few of the partition's replicas are available."
 
 
-class Coordinator:
+class SplitCoordinator:
     """Runs one task per leader whose partition has an order to split or is sealed."""
 
     def __init__(
@@ -162,7 +164,7 @@ class Coordinator:
 
     async def _retire(self, hosted: HostedReplica) -> None:
         """Poll until all members have released the children's rows, and report when nothing needs the partition."""
-        retries_end, released_by = self._clock.boottime() + self._retry_seconds, None
+        began, released_by = self._clock.boottime(), None
         while hosted.replica.role == "leader" and (seal := hosted.partition.lineage.seal) is not None:
             if released_by != (membership := hosted.replica.membership):
                 states = {reply.state for reply in (await self._members.poll(hosted, {})).values()}
@@ -170,9 +172,10 @@ class Coordinator:
                     released_by = membership
                 elif SplitReply.NEEDS_ENTRY in states and hosted.serving:
                     hosted.propose(encode_seal(seal))
-            unused = self._clock.boottime() >= retries_end and hosted.partition.readers.drained
+            age = self._clock.boottime() - began
+            unused = age >= self._retry_seconds and hosted.partition.readers.drained
             _report(hosted, SplitReport(retirable=unused and released_by == membership and hosted.serving))
-            await asyncio.sleep(WAIT_SECONDS)
+            await asyncio.sleep(min(WAIT_SECONDS + age / 50, WAIT_SECONDS_MAX))
 
 
 def _founders(hosted: HostedReplica, split: Split) -> tuple[Founder, ...]:

@@ -105,7 +105,7 @@ class Participant:
                 await self._children.open(hosted, seal)
             if is_intact(hosted):
                 await self._step(seal)
-            if seal is not None and self._release.is_complete(hosted) and not self._children.unopened(hosted, seal):
+            if self._release.is_complete(hosted):
                 return
             await self._wait()
 
@@ -114,16 +114,15 @@ class Participant:
         children = [] if seal is None else self._children.hosted(hosted, seal)
         if seal is None or any(map(self.will_endow, children)):
             await self._attempt(self._copy_halves())
+            return
+        hosted.children_durable = not self._children.unopened(hosted, seal) and await release.secure(children)
+        if not hosted.children_durable:
+            await asyncio.sleep(RETRY_SECONDS)
         elif hosted.partition.lineage.released_at:
-            hosted.children_durable = True
             if not await release.shrink_snapshot(hosted):
                 await asyncio.sleep(RETRY_SECONDS)
-        elif self._children.unopened(hosted, seal) or not await release.secure(children):
-            await asyncio.sleep(RETRY_SECONDS)
-        else:
-            hosted.children_durable = True
-            if not hosted.partition.readers.needs_items:
-                await self._attempt(release.shrink_store(hosted))
+        elif not hosted.partition.readers.needs_items:
+            await self._attempt(release.shrink_store(hosted))
 
     async def _attempt(self, copying: Awaitable[None]) -> None:
         try:

@@ -62,8 +62,8 @@ class Release:
         return parent.partition.applied.position == parent.partition.lineage.released_at
 
     def is_complete(self, parent: HostedReplica) -> bool:
-        """Whether neither the store nor the snapshot holds rows of the children."""
-        return 0 < parent.partition.lineage.released_at < self._snapshot_position(parent)
+        """Whether the children are durable, and neither the store nor the snapshot holds their rows."""
+        return parent.children_durable and 0 < parent.partition.lineage.released_at < self._snapshot_position(parent)
 
     def _snapshot_position(self, hosted: HostedReplica) -> int:
         """Of the newest snapshot that the log has recorded; 0 if there is none."""

@@ -33,6 +33,7 @@ class MemoryStore:
         self._applied = Applied()
         self._sum = RowSum()
         self._open_scans = 0
+        self._size = 0
 
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes by its row key."""
@@ -120,8 +121,7 @@ class MemoryStore:
 
     def space(self) -> Space:
         """The rows' own bytes."""
-        size = sum(len(key) + len(value) for key, value in self._rows.items())
-        return Space(size, size)
+        return Space(self._size, self._size)
 
     def copy(self) -> MemoryCopy:
         """A copy of the store as it is now."""
@@ -148,6 +148,7 @@ class MemoryStore:
         """Adopt the other store's rows. The other store must not be used again."""
         self._sum.void()
         self._rows, self._keys, self._applied, self._sum = other._rows, other._keys, other._applied, other._sum
+        self._size = other._size
 
     def close(self) -> None:
         """The rows stay."""
@@ -165,8 +166,11 @@ class MemoryStore:
                 self._open_scans -= 1
 
     def _put(self, key: bytes, value: bytes | None) -> None:
+        if (old := self._rows.get(key)) is not None:
+            self._size -= len(key) + len(old)
         if value is not None:
-            if key not in self._rows:
+            self._size += len(key) + len(value)
+            if old is None:
                 insort(self._keys, key)
             self._rows[key] = bytes(value)
         elif self._rows.pop(key, None) is not None:

@@ -15,7 +15,7 @@ from trizone.cluster.executor import BlockingExecutor
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import LogReader
+from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
@@ -52,7 +52,7 @@ class Repairs:
         self,
         tasks: Tasks,
         log: NodeLog,
-        reader: LogReader,
+        reader: EntryReader,
         hand_overs: HandOvers,
         damaged_segments: DamagedSegments,
         folder: SnapshotFolder,

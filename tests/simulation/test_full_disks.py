@@ -266,8 +266,8 @@ async def test_the_trash_is_emptied_by_need_and_by_age(made):
 @simulated((TABLE, "gone"))
 async def test_a_start_finishes_an_interrupted_drop(made):
     member = made.cluster.nodes[0]
-    replicas = member.node.replicas
-    replicas._remove_files = lambda *_: made.cluster.start_work(member.crash())
+    registry = member.node.registry
+    registry._remove_files = lambda *_: made.cluster.start_work(member.crash())
     await call(made, "DeleteTable", TableName="gone")
     assert await made.cluster.until(lambda: member.down, 2)
     assert len(files(member, "partitions")) == 2
@@ -317,7 +317,7 @@ async def test_a_repair_waits_for_space(made, writes):
     victim = made.node(follower(made))
     await fill([victim])
     snapshots = files(victim, "snapshots")
-    victim.process.call(lambda: victim.node.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True))
+    victim.process.call(lambda: victim.node.repairs.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True))
     await asyncio.sleep(2)
     assert (victim.node.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
     victim.disk.capacity = None

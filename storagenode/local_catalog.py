@@ -5,7 +5,7 @@ from __future__ import annotations
 from trizone.cluster.topology import Topology
 
 
-class CatalogView:
+class LocalCatalog:
     """`gap`: an update was refused, so auto-admin must resend the whole catalog."""
 
     def __init__(self) -> None:
