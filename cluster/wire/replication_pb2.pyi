@@ -140,12 +140,14 @@ class ReplicaSums(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., positions: _Optional[_Iterable[int]] = ..., sums: _Optional[bytes] = ..., differs: bool = ...) -> None: ...
 
 class AppendBatchReply(_message.Message):
-    __slots__ = ("sequence", "appended")
+    __slots__ = ("sequence", "appended", "stateless")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     APPENDED_FIELD_NUMBER: _ClassVar[int]
+    STATELESS_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     appended: _containers.RepeatedCompositeFieldContainer[Appended]
-    def __init__(self, sequence: _Optional[int] = ..., appended: _Optional[_Iterable[_Union[Appended, _Mapping]]] = ...) -> None: ...
+    stateless: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sequence: _Optional[int] = ..., appended: _Optional[_Iterable[_Union[Appended, _Mapping]]] = ..., stateless: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Appended(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch", "accepted", "match", "hint_epoch")

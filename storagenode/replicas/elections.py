@@ -211,7 +211,11 @@ class ElectionTimers:
         for _ in range(count):
             hosted = self._misplaced.popleft()
             unchanged = hosted.serving and hosted.replica.epoch == self._led[hosted.partition_id][0]
-            if unchanged and (to := self._successor(hosted, now)):
+            if not (unchanged and (to := self._successor(hosted, now))):
+                continue
+            if self._peers.lacks_state(hosted, to):  # it would not stand; an empty append asks again
+                hosted.perform(hosted.replica.sending.not_followed(to))
+            else:
                 self._hand_overs.to(hosted, to)
                 self._handing.append(hosted)
         return count > 0

@@ -28,7 +28,13 @@ class HandOvers:
             if heir not in avoided
         }
         others = [other for other in heard if other != hosted.replica.replica and heard[other] > NEVER]
-        others.sort(key=lambda other: (hosted.node_of(other) in self._peers.short_nodes, -heard[other]))
+        others.sort(
+            key=lambda other: (
+                self._peers.lacks_state(hosted, other),
+                hosted.node_of(other) in self._peers.short_nodes,
+                -heard[other],
+            )
+        )
         if hosted.replica.role != "leader" or not others:
             return 0
         hosted.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))

@@ -193,6 +193,8 @@ class PeerLink:
         self.node = node
         self.address = address
         self.beats = beats
+        self.stateless: set[int] = set()
+        """The partitions whose replica on that node logs entries, but has no state."""
         self._listener = listener
         self._clock = clock
         self._transport = transport
@@ -292,6 +294,8 @@ class PeerLink:
         carried = lane.answered(answer.sequence)
         if carried is None:
             return
+        if self.stateless or answer.stateless:
+            self.stateless = (self.stateless - carried.keys()).union(answer.stateless)
         unanswered = dict(carried)
         for appended in answer.appended:
             unanswered.pop(appended.partition, None)

@@ -60,6 +60,10 @@ class InboundBatch:
         self._frame.appended.sequence = sequence
         self._awaited = appends
 
+    def stateless(self, partition: int) -> None:
+        """Add to the answer that the partition's replica has no state."""
+        self._frame.appended.stateless.append(partition)
+
     def reply(self, partition: int, reply: AppendReply | None) -> None:
         """One partition's acknowledgement; None when its replica has nothing to say."""
         if reply is not None:
@@ -136,6 +140,11 @@ class Peers:
         """When that node last answered a beat."""
         beats = self.leads.get(node)
         return NEVER if beats is None else beats.last_answer_at
+
+    def lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
+        """Whether replica `peer` had no state when it last answered this node."""
+        link = self._links.get(hosted.node_of(peer))
+        return link is not None and hosted.partition_id in link.stateless
 
     def address_of(self, node: int) -> str | None:
         """Where that node listens."""
@@ -240,6 +249,8 @@ class Peers:
                 batch.reply(append.partition, None)
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
+                if hosted.replica.lacks_state:
+                    batch.stateless(append.partition)
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 
     def _take_beat(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:

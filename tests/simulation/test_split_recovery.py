@@ -12,6 +12,8 @@ from tests.simulation.checkers.replicas import describe, replicas_of, topology_o
 from tests.simulation.cluster import CLUSTER_ID
 from tests.simulation.snapshot_cluster import TABLE, contents, run
 from trizone.cluster.wire import admin_pb2
+from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL, sum_of
 
@@ -131,6 +133,28 @@ def test_a_node_misses_two_generations(log_trimmed):
         await finished(made, parent, 3)
 
     run(3, story)
+
+
+def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkeypatch):
+    async def story(made):
+        parent = await filled(made)
+        late = follower_node(made, parent)
+        late_id = late.node.identity.node
+        await late.crash()
+        await split(made, parent)
+        child, clock = active(made)[0], asyncio.get_running_loop()
+        preferred = {child.id: child.replica_on(late_id).replica}
+        monkeypatch.setattr(HandOvers, "preferred", lambda _, partition: preferred.get(partition, 0))
+        with monkeypatch.context() as slow:
+            slow.setattr(LiveCopy, "advance", lambda _: asyncio.sleep(0.5))
+            late.start()
+            until_time = clock.time() + 25.0
+            await until(made, lambda: any(hosted.replica.lacks_state for hosted in replicas(made, child)))
+            serving = leader(made, child)
+            assert not await made.cluster.until(lambda: not serving.serving, until_time - clock.time(), 0.1)
+        await until(made, lambda: late.node.hosted(child.id).serving)
+
+    run(10, story, in_memory=True, log_keep_seconds=90.0)
 
 
 def test_a_split_waits_for_disk_space_and_names_the_node():

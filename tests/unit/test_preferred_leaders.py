@@ -41,7 +41,7 @@ class Host:
         self.matched = 50
         self.handed: list[tuple[int, int]] = []
         self.replicas = [self._replica(number) for number in range(1, partitions + 1)]
-        peers: Any = SimpleNamespace(leads=self.leads, lateness=Lateness(TIMING))
+        peers: Any = SimpleNamespace(leads=self.leads, lateness=Lateness(TIMING), lacks_state=lambda *_: False)
         hand_overs = SimpleNamespace(preferred=lambda _: self.preferred, to=self.hand_over_to, to_any=lambda _: 0)
         self.elections = ElectionTimers(self.clock, self, self.flusher, hand_overs, peers, TIMING)
 
