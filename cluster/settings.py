@@ -239,7 +239,7 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """How long a request is retried while its partition has no leader. Values above 25 count as 25, so that the
     error arrives before the 30 s read timeout of the AWS SDK for Java."""
     silent_node_seconds: Seconds = 0.5
-    """How long a node may stay silent before its requests are retried elsewhere."""
+    """How long a node may stay silent before its requests are retried elsewhere; at most `retry_seconds`."""
     slow_request_seconds: Seconds = 1.0
     """Slower requests are logged, with a breakdown of their time."""
     index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0

@@ -72,7 +72,8 @@ class IndexWaitingExecutor(Executor):
     """The router's executor. Every operation's writes and index reads pass through `submit`."""
 
     def __init__(self, transport: Transport, catalog: CatalogView, clock: Clock, settings: RouterSettings) -> None:
-        silence = settings.silent_node_seconds
+        # A node is silent only while it owes a reply, so it must be noticed before its requests time out.
+        silence = min(settings.silent_node_seconds, settings.retry_seconds)
         super().__init__(
             transport, catalog, clock, settings.cluster_id, request_time=settings.retry_seconds, silence=silence
         )

@@ -32,6 +32,7 @@ def test_writes_go_on_without_one_zone(cluster, outage):
     client = cluster.client(config=MANY_RETRIES)
     table = create_table(client)
     put(client, table, "a")
+    assert ids(client, table) == "a"  # the router now has a stream to every leader
     OUTAGES[outage](cluster.faults, "us-east-1a")
     for name in "bcdefgh":
         put(client, table, name)
