@@ -13,8 +13,6 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
-from trizone.splitting import follow_job, start_split
-
 from bench.calls import call, prepare
 from bench.load import all_of, run
 from bench.requests import http_request
@@ -22,6 +20,7 @@ from bench.server import megabytes, started_cluster
 from trizone.admin_calls import AdminConnection, connect_admin
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.topology import Partition
+from trizone.splitting import follow_job, start_split
 from trizone.users import settings_of
 
 TABLE = "splits"
