@@ -151,7 +151,7 @@ class AutoAdmin:
         self._gathering.start()
         self._member.start_work(self._levels.run())
         self._member.start_work(publish_policy(self._control, self._adoption, self._settings))
-        self._member.start_work(run_periodically(self._control, self._adoption, self._periodic))
+        self._member.start_work(run_periodically(self._control, self._adoption, self._member.clock, self._periodic))
         if not self._settings.others:
             await self._until(lambda: self.serving)
 

@@ -9,9 +9,10 @@ import time
 from collections.abc import Iterator
 from itertools import count, cycle, islice
 from pathlib import Path
+from typing import Any
 
 from bench import load
-from bench.calls import prepare
+from bench.calls import call, prepare
 from bench.requests import http_request
 from bench.server import started_cluster
 from trizone.dynamo.keys import partition_hash
@@ -21,8 +22,10 @@ TABLE = "heat"
 HOT_KEYS = 20
 SHARE_MAX = 0.6
 GIVE_UP_SECONDS = 300
-TICKS_PER_SECOND, CONNECTIONS = 10, 4
+TICKS_PER_SECOND, CONNECTIONS = 5, 16
 CHECK_SECONDS = 5
+RATES = {"throttling": 1_500, "cpu": 300}
+LIST_LENGTH, LIST_SEARCHES = 1_000, 20
 
 
 def keys() -> Iterator[str]:
@@ -32,10 +35,27 @@ def keys() -> Iterator[str]:
     return (next(hot) if number % 10 else f"cold-{number}" for number in count())
 
 
+def update(key: str) -> dict[str, Any]:
+    """Counts up. On an item with a long list, the condition makes the leader the only busy process."""
+    return {
+        "TableName": TABLE,
+        "Key": {"pk": {"S": key}, "sk": {"S": "0"}},
+        "UpdateExpression": "ADD visits :one",
+        "ConditionExpression": " AND ".join(["NOT contains(seen, :one)"] * LIST_SEARCHES),
+        "ExpressionAttributeValues": {":one": {"N": "1"}},
+    }
+
+
+def add_lists(endpoint: str) -> None:
+    """Give each hot item a long list."""
+    for key in {key for key in islice(keys(), 2 * HOT_KEYS) if key.startswith("hot")}:
+        item = update(key)["Key"] | {"seen": {"L": [{"N": "2"}] * LIST_LENGTH}}
+        call(endpoint, "PutItem", {"TableName": TABLE, "Item": item})
+
+
 async def write(endpoint: str, batch: list[str], rate: int) -> int:
-    """Put one item for each key, at most `rate` a second. Returns how many puts were throttled or failed."""
-    items = [{"pk": {"S": key}, "sk": {"S": "0"}} for key in batch]
-    requests = [http_request(endpoint, "PutItem", {"TableName": TABLE, "Item": item}) for item in items]
+    """Update the item of each key, at most `rate` a second. Returns how many updates were throttled or failed."""
+    requests = [http_request(endpoint, "UpdateItem", update(key)) for key in batch]
     step, began, errors = max(1, rate // TICKS_PER_SECOND), time.monotonic(), 0
     for first in range(0, len(requests), step):
         await asyncio.sleep(began + first / rate - time.monotonic())
@@ -63,13 +83,15 @@ def main() -> None:
     """Exit with 1 if the load is not spread in time."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--cause", choices=("throttling", "cpu"), default="throttling")
-    parser.add_argument("--rate", type=int, default=1_500, help="writes a second (1,500)")
+    parser.add_argument("--rate", type=int, help=f"writes a second {RATES}")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="as for trizone up")
     options = parser.parse_args()
     arguments = ["--throttling", "dynamodb"] if options.cause == "throttling" else ["--leaders", "spread"]
     with started_cluster([*arguments, *(f"--set={setting}" for setting in options.set)]) as (endpoint, _, data):
         prepare(endpoint, TABLE)
-        done = spread(endpoint, data, options.rate)
+        if options.cause == "cpu":
+            add_lists(endpoint)
+        done = spread(endpoint, data, options.rate or RATES[options.cause])
     sys.exit(0 if done else 1)
 
 

@@ -41,7 +41,7 @@ class SplitControl:
         self._settings = settings
         self._clock = clock
         self.triggers = SplitTriggers(settings)
-        self.tasks: list[Make] = [self._seals, self._progress, self._retirements, self._limit, self._orders]
+        self.tasks: list[Make] = [self._ordered_seals, self._progress, self._retirements, self._limit, self._orders]
 
     async def request(self, message: bytes) -> bytes:
         """Admin/Split. It answers with the job once the order is durable."""
@@ -67,6 +67,10 @@ class SplitControl:
 
     def _seals(self, catalog: Catalog) -> CatalogChange | None:
         return with_seals(catalog, self._control.situation(), self._clock.wall())
+
+    def _ordered_seals(self, catalog: Catalog) -> CatalogChange | None:
+        """Retries what `heard` could not commit. A seal without an order waits for the node's next full report."""
+        return self._seals(catalog) if any(each.split for each in catalog.topology.partitions.values()) else None
 
     def _progress(self, catalog: Catalog) -> CatalogChange | None:
         return with_split_progress(catalog, self._control.view, self._clock.wall(), BLOCKED_S)

@@ -24,7 +24,7 @@ REFUSED_SHARE, REFUSED_PATIENCE = 0.01, 1 / 6
 SPARE_CPU_MIN = 0.25
 NODE_SHARE_MIN = 0.3
 """A busy node's hottest partition splits only if it has this share of the load that the node leads."""
-COOLING_S = 5.0
+COOLING_S = 10.0
 """A shorter dip in load does not restart a hot partition's timer."""
 
 

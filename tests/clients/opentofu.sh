@@ -1,5 +1,5 @@
 #!/bin/sh
-# OpenTofu manages a table with point-in-time recovery: apply, plan without changes, destroy.
+# OpenTofu manages tables with point-in-time recovery and auto scaling: apply, plan without changes, destroy.
 set -eu
 installed=$PWD/conda
 work=$(mktemp -d)

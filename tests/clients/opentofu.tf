@@ -14,7 +14,8 @@ provider "aws" {
   skip_metadata_api_check     = true
   skip_requesting_account_id  = true
   endpoints {
-    dynamodb = var.endpoint
+    dynamodb       = var.endpoint
+    appautoscaling = var.endpoint
   }
 }
 
@@ -36,6 +37,42 @@ resource "aws_dynamodb_table" "orders" {
   }
   point_in_time_recovery {
     enabled = true
+  }
+}
+
+resource "aws_dynamodb_table" "scaled" {
+  name           = "opentofu-scaled"
+  hash_key       = "id"
+  read_capacity  = 5
+  write_capacity = 5
+
+  attribute {
+    name = "id"
+    type = "S"
+  }
+}
+
+resource "aws_appautoscaling_target" "reads" {
+  service_namespace  = "dynamodb"
+  resource_id        = "table/${aws_dynamodb_table.scaled.name}"
+  scalable_dimension = "dynamodb:table:ReadCapacityUnits"
+  min_capacity       = 5
+  max_capacity       = 100
+  tags               = { team = "shop" }
+}
+
+resource "aws_appautoscaling_policy" "reads" {
+  name               = "reads"
+  policy_type        = "TargetTrackingScaling"
+  service_namespace  = "dynamodb"
+  resource_id        = aws_appautoscaling_target.reads.resource_id
+  scalable_dimension = aws_appautoscaling_target.reads.scalable_dimension
+
+  target_tracking_scaling_policy_configuration {
+    target_value = 70
+    predefined_metric_specification {
+      predefined_metric_type = "DynamoDBReadCapacityUtilization"
+    }
   }
 }
 

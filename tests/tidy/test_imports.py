@@ -120,6 +120,14 @@ PURE = (
     "autoadmin/actions.py",
     "autoadmin/catalog.py",
     "autoadmin/health.py",
+    "autoadmin/jobs.py",
+    "autoadmin/record_changes.py",
+    "autoadmin/scaling.py",
+    "autoadmin/splits/heat.py",
+    "autoadmin/splits/orders.py",
+    "autoadmin/splits/outcomes.py",
+    "autoadmin/splits/triggers.py",
+    "autoadmin/user_changes.py",
     "autoadmin/membership.py",
     "autoadmin/performing.py",
     "autoadmin/planner.py",
@@ -259,7 +267,7 @@ def test_the_search_for_doors_finds_them(source: str, doors: set[str], monkeypat
     assert _doors("any.py") == doors
 
 
-CLOCK_READERS = ("cluster/clock.py", "trizone/")
+CLOCK_READERS = ("cluster/clock.py", "cluster/cpu.py", "trizone/")
 CHANCE = {
     "random.random",
     "random.randint",
