@@ -2,6 +2,7 @@
 
 import json
 import uuid
+from urllib.request import urlopen
 
 import boto3
 import pytest
@@ -100,6 +101,9 @@ def test_the_commands_on_real_processes(tmp_path, trizone):
         assert middle["parent"] == right["parent"] == second["partition"]
         assert right["keys"] == [middle["keys"][1], None]
         assert "+..ffffffff" in trizone("status", "--table", name, *data)
+        (metrics,) = [each["metrics"] for each in status["processes"] if each["role"] == "autoadmin"]
+        with urlopen(f"http://{metrics}/metrics", timeout=20) as page:
+            assert b'trizone_autoadmin_splits_total{cause="size"} 1.0' in page.read()
         definitions = client.describe_table(TableName=name)["Table"]["AttributeDefinitions"]
         client.update_table(
             TableName=name, AttributeDefinitions=definitions, GlobalSecondaryIndexUpdates=[{"Create": INDEX}]

@@ -209,6 +209,21 @@ def test_a_node_is_replaced_while_its_partition_splits():
     run(6, story, zones=(2, 2, 2))
 
 
+def test_a_sealed_parent_is_rebuilt_when_a_node_is_lost():
+    async def story(made):
+        for member in made.cluster.auto_admins:
+            member._settings = replace(member._settings, replace_after=5.0)
+        parent = await filled(made)
+        await split(made, parent)
+        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
+        await next(node for node in made.cluster.nodes if leader(made, parent) in node.hosted_all()).crash()
+        assert len(replicas(made, parent)) == 2
+        await until(made, lambda: sum(bool(hosted.partition.lineage.seal) for hosted in replicas(made, parent)) == 3)
+        await finished(made, parent)
+
+    run(7, story, zones=(2, 2, 2), log_keep_seconds=45.0)
+
+
 def test_children_serve_without_auto_admin():
     async def story(made):
         parent = await filled(made)

@@ -279,3 +279,13 @@ async def test_a_region_without_any_other_has_no_replicas() -> None:
     catalog.regions = ()
     with pytest.raises(ApiError, match=f"Region {WEST} is not supported"):
         await ask("UpdateTable", create(WEST), catalog)
+
+
+@pytest.mark.parametrize(
+    "change", [{"GlobalTableProvisionedWriteCapacityUnits": 1}, {"GlobalTableBillingMode": "PAY_PER_REQUEST"}]
+)
+async def test_settings_obey_the_limits_on_changes(change) -> None:
+    units = msgspec.structs.replace(provisioned().throughput, last_decrease=NOW, decreases_today=4)
+    table = msgspec.structs.replace(of_2017(), billing="PROVISIONED", throughput=units, on_demand_switches=(NOW,) * 4)
+    with pytest.raises(ApiError, match="LimitExceededException"):
+        await ask("UpdateGlobalTableSettings", {"GlobalTableName": "abc", **change}, Catalog(table))
