@@ -62,7 +62,7 @@ class CatalogClient:
         self._refusal: TooOldError | None = None
         self._topology = Topology(cluster_id)
         self._changed: dict[asyncio.Future[None], None] = {}  # ordered, to keep the simulation deterministic
-        self._refreshing: asyncio.Task[None] | None = None
+        self._refreshing: asyncio.Task[bool] | None = None
         self._following: asyncio.Task[None] | None = None
         self._stream: Stream | None = None
 
@@ -114,16 +114,20 @@ class CatalogClient:
         return True
 
     async def refresh(self) -> None:
+        """As `confirm`, for callers that go on with the local copy either way."""
+        await self.confirm()
+
+    async def confirm(self) -> bool:
         """Fetch a newer view, for at most `REFRESH_TIMEOUT` seconds. A failing peer never makes it raise.
 
-        If auto-admin responds, the view then includes everything committed before this call.
+        Returns whether auto-admin responded. The view then includes everything committed before this call.
         """
         if self._refreshing is not None:
             await asyncio.shield(self._refreshing)  # it may have been answered before this call
         if self._refreshing is None:
             self._refreshing = asyncio.create_task(self._ask())
             self._refreshing.add_done_callback(self._refreshed)
-        await asyncio.shield(self._refreshing)
+        return await asyncio.shield(self._refreshing)
 
     # --- changing tables ---
 
@@ -263,14 +267,16 @@ class CatalogClient:
 
     # --- fetching ---
 
-    def _refreshed(self, task: asyncio.Task[None]) -> None:
+    def _refreshed(self, task: asyncio.Task[bool]) -> None:
         self._refreshing = None
         if not task.cancelled() and task.exception() is not None:
             _log.error("asking for the catalog failed", exc_info=task.exception())
 
-    async def _ask(self) -> None:
-        if not await self._ask_leader(REFRESH_TIMEOUT) and not self._topology.version:
+    async def _ask(self) -> bool:
+        answered = await self._ask_leader(REFRESH_TIMEOUT)
+        if not answered and not self._topology.version:
             await self._ask_nodes(REFRESH_TIMEOUT)
+        return answered
 
     async def _ask_nodes(self, seconds: float) -> None:
         """Fetch the copy of every known storage node and keep the newest."""

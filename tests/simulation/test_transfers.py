@@ -90,6 +90,7 @@ class World:
         self.bucket.available = True
         cluster.network.mend()
         cluster.start()
+        await self.until(lambda: all(router.ready for router in cluster.routers))
 
 
 def run(story, seed=1, auto_admins=1):
@@ -199,5 +200,15 @@ def test_a_bulk_put_keeps_its_rate_limit_and_can_be_cancelled(monkeypatch):
         done = await world.ended("BulkOperation", started)
         assert done["BulkOperationStatus"] == "CANCELLED"
         assert 1_400 < done["ProcessedItemCount"] < 2.5 * 1024
+
+    run(story)
+
+
+def test_only_auto_admin_can_say_that_a_job_does_not_exist():
+    async def story(world):
+        body = {"ExportArn": "arn:aws:dynamodb:us-east-1:000000000000:table/songs/export/1"}
+        assert await world.call("DescribeExport", **body) == "ExportNotFoundException"
+        await world.cluster.auto_admin.crash()
+        assert await world.client.call("DescribeExport", body) is None
 
     run(story)
