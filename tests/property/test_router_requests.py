@@ -120,6 +120,8 @@ def bodies_of(name: str) -> st.SearchStrategy[Any]:
 class NoNodes:
     """An executor that no node answers, or whose nodes hold nothing."""
 
+    topology = PlanCatalog().topology
+
     def __init__(self, empty: bool) -> None:
         self._empty = empty
 

@@ -33,6 +33,8 @@ def draw_plan(seed: int) -> storm.Plan | bank.Plan:
     if random.random() < 1 / 3:
         return bank.Plan(**common)
     features = replace(storm.draw_features(random), indexed=random.random() < 0.5)
+    if common["weights"] is HARMLESS:
+        features = replace(features, reshaped=False)  # UpdateTable needs auto-admin
     return storm.Plan(**common, features=features)
 
 
