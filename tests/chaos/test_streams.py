@@ -1,8 +1,9 @@
-"""A stream is read while leading nodes are killed under load: every change once, in order per item."""
+"""A stream is read while leading nodes are killed and partitions split: every change once, in order per item."""
 
 from __future__ import annotations
 
 import asyncio
+import sys
 import threading
 import uuid
 from collections import Counter
@@ -22,7 +23,7 @@ from tests.chaos.real_cluster import RealCluster, running_cluster
 
 WRITERS = 6
 ITEMS = 12
-KILLS = 3
+KILLS = 5
 RECORDS_BETWEEN = 150
 """So many records are to be read before each kill, and after the last."""
 READ_PAUSE_S = 0.02
@@ -97,9 +98,22 @@ async def kill_a_leader(cluster: RealCluster, table: str, dice: Random) -> None:
     await cluster.replaced(name, pid)
 
 
+async def split_and_kill(cluster: RealCluster, table: str, _dice: Random) -> None:
+    """Split the partition of one item, so that each call adds a generation, and kill its leader."""
+    (parent,) = [each for each in await cluster.whole() if each.table == table and each.holds("0")]
+    command = ("partition", "split", table, "--partition", str(parent.id), "--data", str(cluster.data))
+    process = await asyncio.create_subprocess_exec(sys.executable, "-m", "trizone", *command)
+    assert await process.wait() == 0
+    pid, _ = cluster.kill(parent.leader)
+    await cluster.replaced(parent.leader, pid)
+
+
+@pytest.mark.parametrize(("fault", "closed"), [(kill_a_leader, 0), (split_and_kill, KILLS)])
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-async def test_a_stream_tells_everything_once_though_leaders_are_killed(tmp_path: Path, report: Report) -> None:
+async def test_a_stream_tells_everything_once_though_leaders_are_killed(
+    tmp_path: Path, report: Report, fault: Any, closed: int
+) -> None:
     dice, history = Random(11), History()
     async with running_cluster(tmp_path / "data") as cluster:
         dynamodb = stream_aggregate.connect("dynamodb", cluster.endpoint)
@@ -112,7 +126,7 @@ async def test_a_stream_tells_everything_once_though_leaders_are_killed(tmp_path
                 # Each time another reader goes on from the checkpoints of the last one.
                 reader = stream_aggregate.Reader(streams, arn, history)
                 await read_until(reader, history, history.records + RECORDS_BETWEEN)
-                await kill_a_leader(cluster, table, dice)
+                await fault(cluster, table, dice)
             await read_until(reader, history, history.records + RECORDS_BETWEEN)
         finally:
             await asyncio.to_thread(load.stop)
@@ -121,7 +135,8 @@ async def test_a_stream_tells_everything_once_though_leaders_are_killed(tmp_path
             pass
         items = (await asyncio.to_thread(dynamodb.scan, TableName=table, ConsistentRead=True))["Items"]
     assert_told(history, load, {item["order"]["S"]: item for item in items})
-    report.say(f"streams: {history.records} records over {KILLS} kills, {len(load.acknowledged)} acknowledged puts")
+    assert list(history.checkpoints.values()).count(stream_aggregate.FINISHED) == closed
+    report.say(f"streams: {history.records} records over {KILLS} kills, {closed} splits, {len(load.acknowledged)} puts")
 
 
 def assert_told(history: History, load: Load, items: Mapping[str, Any]) -> None:
