@@ -16,6 +16,7 @@ from tests.simulation.shape import Shape
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
+from trizone.router.operations import describe_stream
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.serving import refusals
 from trizone.storagenode.serving.writes import WriteHandler
@@ -163,6 +164,50 @@ def marks_left_behind():
     with patch.object(range_copy, "KEYED", range_copy.KEYED - {layout.PENDING}), patch.dict(layout.ROW_KEY_OFFSETS):
         del layout.ROW_KEY_OFFSETS[layout.PENDING]
         yield
+
+
+_INDEXED: Final = {
+    "features": storm.Features(indexed=True),
+    "weights": {"hand over": 2.0, "kill node": 1.0, "broken connections": 1.0},
+    "server_errors": True,
+}
+
+
+@mutant(ITEMS, "a parent's rows after its child's", **_INDEXED)
+def reader_position_not_inherited():
+    """A child's readers begin at the split, as if they had finished the parent."""
+    with _inherited_as(b"reader ", lambda birth: birth.position.to_bytes(8, "little")):
+        yield
+
+
+@mutant(ITEMS, "applied index rows twice", **_INDEXED)
+def index_row_applied_twice():
+    """The children of an index partition forget how far each source has come."""
+    with _inherited_as(b"taken ", lambda _: None):
+        yield
+
+
+@mutant(ITEMS, "the stream from key", features=storm.Features(streamed=True))
+def child_shard_read_before_its_parents_end():
+    """A child's shard names a parent in its own partition, which readers treat as expired."""
+
+    def within_partition(described):
+        return lambda shard, stream, partition, _first: described(shard, stream, partition, -1)
+
+    with patched(describe_stream, "_described", within_partition):
+        yield
+
+
+def _inherited_as(prefix, value):
+    def changed(birth_batch):
+        def batch_of(store, birth, *rest):
+            batch = birth_batch(store, birth, *rest)
+            batch.meta |= {name: value(birth) for name, row in batch.meta.items() if row and name.startswith(prefix)}
+            return batch
+
+        return batch_of
+
+    return patched(children, "birth_batch", changed)
 
 
 def _redirected(kind):

@@ -13,7 +13,7 @@ from tests.simulation.agreed_log import watching
 from tests.simulation.checkers.global_indexes import repeated_index_rows, wrong_indexes
 from tests.simulation.checkers.replicas import agreed_entries, owners_of
 from tests.simulation.faults.splits import order_split
-from tests.simulation.linked_regions import EAST, TABLE, LinkedRegions, run
+from tests.simulation.linked_regions import EAST, PATIENCE, TABLE, LinkedRegions, run
 from tests.simulation.simulated_process import current_process
 from tests.simulation.workloads.streams import StreamReader
 from trizone.cluster.topology import PartitionState
@@ -147,15 +147,16 @@ class SplittingTable:
     async def check_index(self, region=EAST):
         """The index comes to equal its table, and each of its rows went through rising versions."""
         cluster = self.regions.clusters[region]
-        await self.regions.until(lambda: not any(wrong_indexes(cluster)))
-        assert list(repeated_index_rows(cluster)) == []
+        await cluster.until(lambda: not any(wrong_indexes(cluster)), PATIENCE, step=0.1)
+        wrong = [*wrong_indexes(cluster), *repeated_index_rows(cluster)]
+        assert not wrong, wrong
         for partition in self.partitions(region, index=True):
             last = defaultdict(int)
             for entry in agreed_entries(cluster, owners_of(cluster)[partition.id][0]):
                 if entry.kind == NORMAL and isinstance(command := commands.decode(entry.payload), IndexWriteCommand):
                     for row in (row for row in command.rows if row.stored):
                         version = int(load(codec.body_of(row.stored))["n"]["N"])
-                        assert version > last[row.key]
+                        assert version > last[row.key], "an index row went back"
                         last[row.key] = version
 
 

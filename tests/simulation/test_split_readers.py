@@ -54,6 +54,7 @@ async def five_generations(table, width):
         await table.check_index(region)
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("seed", "width"), [(1, 1), *(pytest.param(seed, 16, marks=pytest.mark.slow) for seed in range(2, 6))]
 )
@@ -63,7 +64,10 @@ def test_each_change_arrives_once_and_in_order_over_five_generations(seed, width
 
 @pytest.mark.slow
 def test_a_child_that_overtakes_its_parent_is_noticed():
-    with patch.object(ParentWait, "is_over", lambda _: True), pytest.raises(AssertionError):
+    with (
+        patch.object(ParentWait, "is_over", lambda _: True),
+        pytest.raises(AssertionError, match=r"stream in|child|index"),
+    ):
         run_splitting(lambda table: five_generations(table, 1), EAST, WEST)
 
 

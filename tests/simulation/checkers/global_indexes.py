@@ -36,7 +36,8 @@ def wrong_indexes(cluster: SimulatedCluster) -> Iterator[str]:
 
 
 def repeated_index_rows(cluster: SimulatedCluster) -> Iterator[str]:
-    """Rows that an index partition took although it or an ancestor already had their source's changes that far."""
+    """Rows that an index partition took although it or an ancestor already had their source's changes that far, or
+    changes of the source's children."""
     for hosted, *_ in owners_of(cluster).values():
         schema = hosted.partition.applied_schema
         if schema is None or not schema.index_of:
@@ -47,6 +48,9 @@ def repeated_index_rows(cluster: SimulatedCluster) -> Iterator[str]:
                 positions = [codec.header_of(row.stored).position for row in command.rows if row.stored]
                 if min(positions, default=command.position) <= taken.get(command.source, 0):
                     yield f"partition {hosted.partition_id} applied index rows twice at {entry.position}"
+                seal = cluster.agreed.seals.get(command.source)
+                if seal is not None and taken.keys() & {seal.split.left, seal.split.right}:
+                    yield f"partition {hosted.partition_id} took a parent's rows after its child's at {entry.position}"
                 taken[command.source] = command.position
 
 
