@@ -168,12 +168,12 @@ def marks_left_behind():
 
 _INDEXED: Final = {
     "features": storm.Features(indexed=True),
-    "weights": {"hand over": 2.0, "kill node": 1.0, "broken connections": 1.0},
+    "weights": {"late index rows": 4.0, "hand over": 2.0, "kill node": 1.0, "broken connections": 1.0},
     "server_errors": True,
 }
 
 
-@mutant(ITEMS, "a parent's rows after its child's", **_INDEXED)
+@mutant(ITEMS, "index by_value", **_INDEXED)
 def reader_position_not_inherited():
     """A child's readers begin at the split, as if they had finished the parent."""
     with _inherited_as(b"reader ", lambda birth: birth.position.to_bytes(8, "little")):

@@ -39,3 +39,10 @@ def test_a_broken_rule_is_found(name):
 def test_without_its_mutant_a_plan_finds_nothing(name):
     outcome = run_splits(1, MUTANTS[name].plan)
     assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(2, 12))
+def test_partitions_split_while_their_index_is_behind(seed):
+    outcome = run_splits(seed, MUTANTS["reader_position_not_inherited"].plan)
+    assert not outcome.violations, outcome.report()

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from tests.simulation.client import SimulatedClient
 from tests.simulation.cluster import Member, NodeMember, SimulatedCluster
-from tests.simulation.faults import disks, members, partitions
+from tests.simulation.faults import disks, members, partitions, readers
 from trizone.cluster.wire import admin_pb2
 
 DEFAULT_WEIGHTS: Final[Mapping[str, float]] = {
@@ -122,7 +122,7 @@ class Storm:
             "hand over": self._hand_over,
             "lost clients": self._lost_clients,
         }
-        for kinds in (disks.KINDS, members.KINDS, partitions.KINDS):
+        for kinds in (disks.KINDS, members.KINDS, partitions.KINDS, readers.KINDS):
             self._kinds |= {name: partial(fault, self) for name, fault in kinds.items()}
 
     def add_client(self, client: SimulatedClient) -> None:
