@@ -168,9 +168,9 @@ class Scenarios:
             oldest = sorted(each.id for each in (await self._partitions())[0])[: min(left, SPLITS_AT_ONCE)]
             await asyncio.gather(*map(self._split, oldest))
             left -= len(oldest)
-        partitions = await self._settled()
+        await self._settled()
         added = megabytes(self._pids) - before
-        print(f"{partitions - 1:,} more partitions: {added:.0f} MB more than {before:.0f} MB")
+        print(f"{count:,} more partitions: {added:.0f} MB more than {before:.0f} MB")
         return added <= MEMORY_MB_MAX * count
 
 

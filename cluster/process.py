@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import ctypes
 import errno
 import gc
 import os
@@ -19,6 +18,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import uvloop
 
+from trizone.cluster.allocator import keep_freed_memory
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.features import TooOldError
 from trizone.cluster.settings import S, SettingsError
@@ -27,9 +27,6 @@ from trizone.cluster.telemetry import configure_logging
 EXIT_CANNOT_START = 2
 GARBAGE_THRESHOLD = 50_000
 """Allocations between young-generation collections. Requests create no cycles, so frequent ones waste time."""
-MMAP_BYTES = 2 << 20
-TRIM_BYTES = 16 << 20
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
 CONFIG_HELP = "settings, a TOML file; of several, later ones win; TRIZONE_NAME in the environment wins over all"
 
 
@@ -81,19 +78,6 @@ def settle_garbage() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(GARBAGE_THRESHOLD)
-
-
-def keep_freed_memory() -> None:
-    """Make malloc keep up to `TRIM_BYTES` of freed memory, and use mmap only from `MMAP_BYTES` on.
-
-    By default it returns each large message's buffers to the kernel, which clears and maps the pages again; that
-    doubled the time of a scan. Only glibc has these settings (mallopt(3)). Larger buffers are rare, and the 2 MB that
-    LMDB allocates per environment and barely touches must stay in separate mappings.
-    """
-    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
-    if mallopt is not None:
-        mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)
-        mallopt(_M_TRIM_THRESHOLD, TRIM_BYTES)
 
 
 def raise_descriptor_limit() -> None:

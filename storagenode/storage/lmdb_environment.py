@@ -12,10 +12,11 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import lmdb
 
+from trizone.cluster.allocator import separate_mappings
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy
@@ -28,6 +29,9 @@ _NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT, errno.ENOMEM)
 
 T = TypeVar("T")
 
+_closing: set[threading.Lock] = set()
+"""A held lock for each environment that some thread is closing."""
+
 
 class Environment:
     """One thread at a time uses it. Only `sync`, and copies and scans that have begun, may run in other threads."""
@@ -35,7 +39,7 @@ class Environment:
     def __init__(self, path: str, map_bytes: int, *, is_file: bool, create: bool) -> None:
         self.path = path
         with _lmdb_errors():
-            self._lmdb = lmdb.open(
+            self._lmdb = _open(
                 path,
                 map_size=map_bytes,
                 subdir=not is_file,
@@ -121,7 +125,11 @@ class Environment:
         self._end_copies("the store was closed")
         self._room.close()
         with self._syncing:
-            self._lmdb.close()
+            _closing.add(self._syncing)
+            try:
+                self._lmdb.close()
+            finally:
+                _closing.remove(self._syncing)
 
     def _transact(self, change: Callable[[lmdb.Transaction[bytes]], T]) -> T:
         with self._lmdb.begin(write=True) as writing:
@@ -159,6 +167,20 @@ class Environment:
         for copy in self._copies:
             copy.interrupt(reason)
         self._copies = []
+
+
+def _open(path: str, **options: Any) -> lmdb.Environment:
+    """py-lmdb knows open environments by inode. Closing a deleted one frees its inodes before they are forgotten."""
+    with separate_mappings():
+        try:
+            return lmdb.open(path, **options)
+        except lmdb.Error as error:
+            if "already open" not in str(error):
+                raise
+        for closed in list(_closing):
+            with closed:
+                pass
+        return lmdb.open(path, **options)
 
 
 @contextmanager

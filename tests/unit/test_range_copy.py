@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from random import Random
 
 import msgspec
@@ -100,6 +102,21 @@ def test_a_growing_store_does_not_preallocate_in_the_next_file_of_its_former_nam
     assert next(tmp_path.rglob("restored.mdb")).stat().st_size == 0
     second.discard()
     store.close()
+
+
+def test_a_store_opens_while_other_threads_close_deleted_ones_whose_inodes_it_may_get(tmp_path):
+    stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
+
+    def replace_often(partition):
+        with closing(stores.open(partition, 1)) as store:
+            for number in range(40):
+                staged = stores.stage(partition, 1)
+                staged.open_empty().write(WriteBatch(meta={b"number": bytes([number])}))
+                staged.place(store)
+            return store.meta(b"number")
+
+    with ThreadPoolExecutor(4) as threads:
+        assert list(threads.map(replace_often, range(1, 5))) == [bytes([39])] * 4
 
 
 @pytest.mark.parametrize("damage", [lambda _: None, lambda value: value[:-1] + b"?"], ids=["lost", "flipped"])

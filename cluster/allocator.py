@@ -1,0 +1,48 @@
+"""Tunes glibc's malloc in a service's process."""
+
+from __future__ import annotations
+
+import ctypes
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+MMAP_BYTES = 2 << 20
+TRIM_BYTES = 16 << 20
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
+_DEFAULT_MMAP_BYTES = 128 << 10
+
+_mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
+_tuned = threading.Event()
+_lock = threading.Lock()
+
+
+def keep_freed_memory() -> None:
+    """Make malloc keep up to `TRIM_BYTES` of freed memory, and use mmap only from `MMAP_BYTES` on.
+
+    By default it returns each large message's buffers to the kernel, which clears and maps the pages again; that
+    doubled the time of a scan. Only glibc has these settings (mallopt(3)). Larger buffers are rare, and the 2 MB that
+    LMDB allocates per environment and barely touches must stay in separate mappings.
+    """
+    if _mallopt is not None:
+        _mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)
+        _mallopt(_M_TRIM_THRESHOLD, TRIM_BYTES)
+        _tuned.set()
+
+
+@contextmanager
+def separate_mappings() -> Iterator[None]:
+    """Suspend the effect of `keep_freed_memory` on new blocks, while an LMDB environment opens.
+
+    An environment also allocates 1 MB. In the heap, those of closed environments would merge into free space, from
+    which calloc would take the next one's 2 MB and clear them, so that they stay resident.
+    """
+    if _mallopt is None or not _tuned.is_set():
+        yield
+        return
+    with _lock:
+        _mallopt(_M_MMAP_THRESHOLD, _DEFAULT_MMAP_BYTES)
+        try:
+            yield
+        finally:
+            _mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)
