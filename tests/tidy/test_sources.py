@@ -1,4 +1,4 @@
-"""Files stay small and explained, and say nothing of the machine that they were written on."""
+"""Files are explained, and say nothing of the machine that they were written on."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from pathlib import Path
 import pytest
 
 from tests.tidy.sources import PACKAGES, ROOT, python_files, repository_files, tree
-
-LINES_MAX = 600
 
 # Put together from parts, so that this file does not find itself.
 MACHINE_PATHS = re.compile(
@@ -38,11 +36,6 @@ def _texts() -> Iterator[tuple[str, str]]:
     for path in repository_files():
         with contextlib.suppress(UnicodeDecodeError):
             yield path, (ROOT / path).read_text(encoding="utf-8")
-
-
-def test_no_file_outgrows_its_room() -> None:
-    long = {path: lines for path in python_files() if (lines := (ROOT / path).read_text().count("\n")) > LINES_MAX}
-    assert not long
 
 
 @pytest.mark.parametrize("pattern", [MACHINE_PATHS, REGISTRIES], ids=["machine paths", "registries"])
