@@ -24,9 +24,11 @@ class RegionCatalog(CatalogClient):
         """Whether there is a view that names storage nodes: an auto-admin that has lost its disk has none."""
         return bool(self._topology.nodes)
 
-    async def _ask(self) -> None:
-        if not await self._ask_leader(COPY_TIMEOUT) or not self.known:
+    async def _ask(self) -> bool:
+        answered = await self._ask_leader(COPY_TIMEOUT)
+        if not answered or not self.known:
             await self._ask_nodes(COPY_TIMEOUT)
+        return answered
 
     def global_tables(self) -> list[Table]:
         """All global tables, in order of their names."""
