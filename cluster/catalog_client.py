@@ -136,15 +136,16 @@ class CatalogClient:
 
         Raises ApiError: auto-admin's, or `ServiceUnavailable` when none answers.
         """
-        return await self._change_table(
+        reply = await self._submit(
             "Admin/CreateTable", admin_pb2.TableRequest(name=table.name, definition=encode_table(table))
         )
+        return table_from_wire(reply.table).table
 
     async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:
         """Replace the table's definition by compare-and-set on `schema_version` and, unless 0, the record's version.
         Raises as `create_table` does, and Conflict if either version has changed.
         """
-        return await self._change_table(
+        reply = await self._submit(
             "Admin/UpdateTable",
             admin_pb2.TableRequest(
                 name=name,
@@ -153,12 +154,12 @@ class CatalogClient:
                 table_version=table_version,
             ),
         )
+        return table_from_wire(reply.table).table
 
     async def delete_table(self, name: str, table_version: int = 0) -> Table:
         """Delete the table and return its last description. Raises as `update_table` does."""
-        return await self._change_table(
-            "Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version)
-        )
+        reply = await self._submit("Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version))
+        return table_from_wire(reply.table).table
 
     async def change_record(
         self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
@@ -167,9 +168,6 @@ class CatalogClient:
         value = await self._records.change(kind, record_id, modify)
         await self._catch_up(*self._records.visible_at)
         return value
-
-    async def _change_table(self, method: str, request: admin_pb2.TableRequest) -> Table:
-        return table_from_wire((await self._submit(method, request)).table).table
 
     async def _submit(self, method: str, request: admin_pb2.TableRequest) -> admin_pb2.TableReply:
         """Send a change to auto-admin, and wait until this copy shows it."""

@@ -142,8 +142,8 @@ class PartitionMachine:
             writes = writes_of(request)
             decision = self._multi_writes.decide(writes, request.operation_id, wall_ms, position, encode_transact)
         elif kind == "prepare":
-            if first := self.deduplication.inherited_answer(request.prepare.single_round_id, self.applied.position):
-                return first
+            if inherited := self.deduplication.inherited_answer(request.prepare.single_round_id, self.applied.position):
+                return inherited
             decision = self._transactions.decide(request, wall_ms, position)
         else:
             decision = self._decide_single(request, kind, wall_ms, position)
