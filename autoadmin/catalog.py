@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
+from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.conflict import Conflict
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.key_range import KeyRange
@@ -123,6 +124,8 @@ def with_node(catalog: Catalog, node: NodePlace) -> CatalogChange | None:
 def check_new_table(topology: Topology, table: Table) -> None:
     """Whether a table may be created under this name. Raises ApiError."""
     if (existing := topology.table_named(table.name)) is not None:
+        if existing.loading == RESTORE:
+            raise resource_in_use(f"Table is being used: {table.name}")
         if existing.status == "CREATING":
             raise resource_in_use(
                 f"Attempt to change a resource which is still in use: Table is being created: {table.name}"
@@ -145,7 +148,7 @@ def with_new_table(
     check_new_table(catalog.topology, table)
     new = NewTables(catalog)
     table_id = new.take_id()
-    made = msgspec.structs.replace(table, id=table_id, schema_version=1, status="CREATING")
+    made = msgspec.structs.replace(table, id=table_id, schema_version=1, status="CREATING", archived=False)
     indexes = tuple(
         msgspec.structs.replace(index, table=new.take_id(), status="CREATING") for index in table.global_indexes
     )
@@ -305,6 +308,7 @@ def with_changed_table(
         keys=table.keys,
         created=table.created,
         table_id=table.table_id,
+        archived=table.archived,
         schema_version=schema_version,
         status="UPDATING" if added else "ACTIVE",
         global_indexes=_merged(table, wanted, new),

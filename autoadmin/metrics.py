@@ -53,6 +53,12 @@ class AutoAdminMetrics(Collector):
         if self._service.serving:
             yield from self._health()
             yield self._hottest_keys()
+        if (archive := self._service.archive.status()) is not None:
+            yield _gauge(
+                "archive_bytes", "The size of the cluster's snapshots and changes in the archive.", archive.size
+            )
+            yield _gauge("archive_lag_seconds", "The age of the oldest change that it may lack.", archive.lag_seconds)
+            yield _gauge("archive_damaged_objects", "Its objects that failed their checks.", archive.damaged)
 
     def _hottest_keys(self) -> GaugeMetricFamily:
         family = GaugeMetricFamily(
@@ -92,5 +98,5 @@ class AutoAdminMetrics(Collector):
         yield _gauge("nodes_draining", "Storage nodes that are to be emptied.", now.nodes_draining)
 
 
-def _gauge(name: str, help: str, value: int) -> GaugeMetricFamily:  # noqa: A002
+def _gauge(name: str, help: str, value: float) -> GaugeMetricFamily:  # noqa: A002
     return GaugeMetricFamily(f"trizone_autoadmin_{name}", help, value)

@@ -15,6 +15,7 @@ from functools import partial
 from trizone.autoadmin.admission.policy import publish_policy
 from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.archive.service import ArchiveService
 from trizone.autoadmin.catalog import with_node
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.follower import Follower
@@ -32,9 +33,11 @@ from trizone.autoadmin.state import StateStore
 from trizone.autoadmin.summary import Summary, summary
 from trizone.autoadmin.tables import Tables
 from trizone.autoadmin.users import Users
+from trizone.cluster.archive.client import METHOD as ARCHIVE_METHOD
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import node_from_wire, update_to_wire
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.splits import SPLIT_METHOD
@@ -60,23 +63,27 @@ class AutoAdmin:
         executor: BlockingExecutor,
         clock: Clock,
         random: RandomSource | None = None,
+        storage: ObjectStorage | None = None,
     ) -> None:
         self._settings = settings
         self._transport = transport
+        self._random = random or SystemRandom()
         rules = Rules(settings.replace_after, settings.rebuilds_at_once, settings.leaders)
         self._control = Control(settings.cluster_id, clock, rules, settings.index_activation_delay)
-        self._member = AdminMember(settings, store, transport, executor, clock, random or SystemRandom(), self._control)
+        self._member = AdminMember(settings, store, transport, executor, clock, self._random, self._control)
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
         self._control.on_role(self._role_changed)
         self._adoption = Adoption(self._control, transport, clock)
         self.admission = Admission(self._control, clock)
         self._levels = Levels(self._control, self._member, self._adoption)
-        self._tables = Tables(self._control, self._adoption, settings, clock)
+        archive = (storage or ConfiguredStorage(settings)).archive
+        self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock)
+        self._tables = Tables(self._control, self._adoption, settings, clock, self.archive)
         self._records = RecordCalls(self._control, self._adoption)
         self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
-        self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks]
+        self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._users = Users(self._control, self._adoption, settings.cluster_id)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._sessions: dict[int, Stream] = {}  # by node; the newest counts
@@ -152,6 +159,8 @@ class AutoAdmin:
         self._member.start_work(self._levels.run())
         self._member.start_work(publish_policy(self._control, self._adoption, self._settings))
         self._member.start_work(run_periodically(self._control, self._adoption, self._member.clock, self._periodic))
+        self._member.start_work(self.archive.run(self._transport, self._random))
+        self._member.start_work(self.archive.check_shared(self._transport, self._random))
         if not self._settings.others:
             await self._until(lambda: self.serving)
 
@@ -210,6 +219,7 @@ class AutoAdmin:
                 "Admin/Nodes": partial(self._changed, self._nodes.answer),
                 "Admin/Usage": partial(self._changed, self.admission.usage),
                 "Admin/HotKeys": partial(self._changed, self.admission.hot_keys),
+                ARCHIVE_METHOD: partial(self._changed, self.archive.answer),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 MEMBER_METHOD: self._gathering.answer,
@@ -373,6 +383,7 @@ class AutoAdmin:
             routers=self.routers,
             pid=os.getpid(),
             member=self.member,
+            archive=self.archive.status(),
             loads=self.splits.loads(),
         ).SerializeToString()
 

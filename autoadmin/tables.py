@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Callable, Sequence
 import msgspec
 
 from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.archive.needs import with_system_backup
+from trizone.autoadmin.archive.service import ArchiveService
 from trizone.autoadmin.catalog import (
     Catalog,
     CatalogChange,
@@ -43,7 +45,10 @@ class Tables:
 
     They raise NotLeader and LeadershipLost, as `Control.change` does."""
 
-    def __init__(self, control: Control, adoption: Adoption, settings: AutoAdminSettings, clock: Clock) -> None:
+    def __init__(
+        self, control: Control, adoption: Adoption, settings: AutoAdminSettings, clock: Clock, archive: ArchiveService
+    ) -> None:
+        self._archive = archive
         self._clock = clock
         self._control = control
         self._adoption = adoption
@@ -150,11 +155,15 @@ class Tables:
 
     async def _delete(self, request: admin_pb2.TableRequest) -> Reply:
         gone: list[Table] = []
+        table = self._control.topology.table_named(request.name)
+        cut = None if table is None else await self._archive.last_cut(table)
 
         def make(catalog: Catalog) -> CatalogChange:
             change = without_table(catalog, request.name, request.table_version)
             gone.extend(catalog.topology.tables[table].table for table in change.update.removed_tables)
-            return change
+            if cut is None or cut.source.table != gone[0].id:
+                return change
+            return with_system_backup(catalog, change, gone[0], cut)
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)

@@ -39,7 +39,7 @@ _CONTROL = frozenset({ROUTER, REPLICATOR, AUTO_ADMIN, OPERATOR})
 
 # Allowed callers and servers, by method or by "Service/". Unlisted methods are denied.
 CALLERS: Mapping[str, frozenset[str]] = {
-    "Storage/": frozenset({ROUTER, STORAGE_NODE, REPLICATOR}),
+    "Storage/": frozenset({ROUTER, STORAGE_NODE, REPLICATOR, AUTO_ADMIN}),
     "Peer/": frozenset({STORAGE_NODE}),
     "Node/Session": frozenset({STORAGE_NODE}),
     "Node/": _ASKING,

@@ -29,6 +29,7 @@ Reply = TypeVar(
     admin_pb2.UserReply,
     admin_pb2.NodeReply,
     admin_pb2.RecordReply,
+    admin_pb2.ArchiveReply,
     admission_pb2.UsageReply,
     admission_pb2.HotKeysReply,
     common_pb2.CatalogUpdate,
@@ -157,7 +158,9 @@ class AdminClient:
             self._addresses.append(address)
 
 
-def raise_for_error(reply: admin_pb2.TableReply | admin_pb2.UserReply | admin_pb2.RecordReply) -> None:
+def raise_for_error(
+    reply: admin_pb2.ArchiveReply | admin_pb2.TableReply | admin_pb2.UserReply | admin_pb2.RecordReply,
+) -> None:
     """Raise the Conflict or other ApiError that the reply carries, if any."""
     if reply.error_type == Conflict.TYPE:
         raise Conflict(reply.error_message)

@@ -14,6 +14,7 @@ from google.protobuf.message import DecodeError
 from msgspec import MsgspecError
 
 from trizone.cluster.admin_client import AdminClient, NoLeaderError, Updates, raise_for_error
+from trizone.cluster.archive.client import ArchiveClient
 from trizone.cluster.convert import table_from_wire, update_from_wire
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.record_client import RecordClient
@@ -55,6 +56,7 @@ class CatalogClient:
         self._cluster_id = cluster_id
         self._admin = AdminClient(transport, auto_admins)
         self._records = RecordClient(self._admin, cluster_id)
+        self.archive = ArchiveClient(self._admin, cluster_id)
         self._seeds = list(seeds)
         self._record = record
         self.region_levels: dict[str, int] = {}

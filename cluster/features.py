@@ -51,6 +51,9 @@ class Feature(IntEnum):
     AUTO_SCALING = 9
     """A table's record holds scalable targets, and the read units of single regions."""
 
+    ARCHIVE = 10
+    """Storage nodes keep a table's changes for the archive, and routers run restores."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -141,6 +141,9 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """How long a stream's shard is open before it closes and gets a child."""
     ttl_sweep_interval: Seconds = 1.0
     """Time between checks for expired items. An item written since the last check stays until the next."""
+    archive_backlog_bytes: Bytes = 1 << 30
+    """How many bytes of changes the partitions that this node leads keep while the archive is away. Beyond that, their
+    tables lose their recovery windows."""
     region_retention: Seconds = 72_000.0
     """How long undelivered changes of a global table are kept for a region before it is cut off."""
 
@@ -182,6 +185,12 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """How many partitions get a new replica at once, in the whole cluster."""
     create_timeout: Seconds = 10.0
     """How long a new table's partitions may take to elect their leaders."""
+    archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
+    """Seconds between two uploads of a table's changes to the archive."""
+    archive_bytes_per_second: Bytes = 32 << 20
+    """The rate limit for copying snapshots to the archive and for scrubbing it."""
+    archive_scrub_interval: Seconds = 604_800.0
+    """Seconds between two checks of all of a table's objects in the archive."""
     index_activation_delay: Annotated[float, Meta(ge=0)] = 0.0
     """How long an index added by `UpdateTable` stays CREATING after its backfill, to test code that waits for it."""
     throttling: Literal["off", "dynamodb"] = "off"
@@ -245,6 +254,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0
     """How long a read of a global secondary index waits, at most, for the writes that this router has answered. 0: it
     does not wait and may be stale, as on DynamoDB."""
+    incremental_export_seconds_min: Annotated[float, Meta(ge=0)] = 900.0
+    """The shortest period of an incremental export. The default is DynamoDB's."""
     export_needs_recovery: bool = False
     """Refuse to export a table without point-in-time recovery, as DynamoDB does."""
     auth: Literal["off", "warn", "enforce"] = "off"

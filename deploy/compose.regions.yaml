@@ -54,8 +54,8 @@ services:
     <<: *us
     hostname: us-auto-admin
     command: [autoadmin, --config, /cluster/cluster.toml]
-    environment: { TRIZONE_LISTEN: "us-auto-admin:7000", TRIZONE_DATA: /data/auto-admin }
-    volumes: ["us-cluster:/cluster:ro", "us-auto-admin:/data"]
+    environment: { TRIZONE_LISTEN: "us-auto-admin:7000", TRIZONE_DATA: /data/auto-admin, TRIZONE_ARCHIVE: "file:///archive" }
+    volumes: ["us-cluster:/cluster:ro", "us-auto-admin:/data", "us-archive:/archive"]
   us-node-a: &us-node
     <<: *us
     command: [storagenode, --config, /cluster/cluster.toml]
@@ -103,8 +103,8 @@ services:
     <<: *eu
     hostname: eu-auto-admin
     command: [autoadmin, --config, /cluster/cluster.toml]
-    environment: { TRIZONE_LISTEN: "eu-auto-admin:7000", TRIZONE_DATA: /data/auto-admin }
-    volumes: ["eu-cluster:/cluster:ro", "eu-auto-admin:/data"]
+    environment: { TRIZONE_LISTEN: "eu-auto-admin:7000", TRIZONE_DATA: /data/auto-admin, TRIZONE_ARCHIVE: "file:///archive" }
+    volumes: ["eu-cluster:/cluster:ro", "eu-auto-admin:/data", "eu-archive:/archive"]
   eu-node-a: &eu-node
     <<: *eu
     command: [storagenode, --config, /cluster/cluster.toml]

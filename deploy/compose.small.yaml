@@ -20,7 +20,7 @@ services:
     extends: { file: compose.yaml, service: auto-admin-1 }
     hostname: auto-admin
     environment: { TRIZONE_LISTEN: auto-admin:7000, TRIZONE_PEERS: "" }
-    volumes: !override ["cluster:/cluster:ro", "auto-admin:/data"]
+    volumes: !override ["cluster:/cluster:ro", "auto-admin:/data", "archive:/archive"]
 
   storagenode-a:
     <<: *node

@@ -55,25 +55,28 @@ services:
     hostname: auto-admin-1
     environment:
       TRIZONE_DATA: /data/auto-admin
+      TRIZONE_ARCHIVE: file:///archive
       TRIZONE_LISTEN: auto-admin-1:7000
       TRIZONE_PEERS: auto-admin-2:7000,auto-admin-3:7000
-    volumes: ["cluster:/cluster:ro", "auto-admin-1:/data"]
+    volumes: ["cluster:/cluster:ro", "auto-admin-1:/data", "archive:/archive"]
   auto-admin-2:
     <<: *auto-admin
     hostname: auto-admin-2
     environment:
       TRIZONE_DATA: /data/auto-admin
+      TRIZONE_ARCHIVE: file:///archive
       TRIZONE_LISTEN: auto-admin-2:7000
       TRIZONE_PEERS: auto-admin-1:7000,auto-admin-3:7000
-    volumes: ["cluster:/cluster:ro", "auto-admin-2:/data"]
+    volumes: ["cluster:/cluster:ro", "auto-admin-2:/data", "archive:/archive"]
   auto-admin-3:
     <<: *auto-admin
     hostname: auto-admin-3
     environment:
       TRIZONE_DATA: /data/auto-admin
+      TRIZONE_ARCHIVE: file:///archive
       TRIZONE_LISTEN: auto-admin-3:7000
       TRIZONE_PEERS: auto-admin-1:7000,auto-admin-2:7000
-    volumes: ["cluster:/cluster:ro", "auto-admin-3:/data"]
+    volumes: ["cluster:/cluster:ro", "auto-admin-3:/data", "archive:/archive"]
 
   # The nodes of a zone share its volume, each in a numbered folder of its own: so `--scale` adds nodes.
   storagenode-a:

@@ -187,6 +187,8 @@ class Table(Base, frozen=True):
     stream_attachments: dict[str, Attachments] = {}
     """By stream label. They are not part of `streams`, whose changes raise the schema version."""
     recovery_days: int = 0  # RecoveryPeriodInDays; 0: point-in-time recovery is disabled
+    archived: bool = False
+    """Whether storage nodes keep its changes for the archive. Only the archiver changes this."""
     throttling: Literal["", "on", "off"] = ""  # empty: as the cluster's mode says
     insights: dict[int, Insights] = {}
     """By the id of the table itself or of a global index's table."""

@@ -372,8 +372,24 @@ def _on_objects(action: str, members: Mapping[str, Any], prefix: str) -> AccessR
 
 
 def _on_job(verb: str, noun: str, body: dict[str, Any], _arns: _Arns) -> Iterator[AccessRequest]:
-    """A job is found by its exact ARN, so that has no other spelling."""
+    """A job or a backup is found by its exact ARN, so that has no other spelling."""
     yield AccessRequest(f"dynamodb:{verb}{noun}", body[f"{noun}Arn"])
+
+
+def _on_restore(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    """Like DynamoDB, a restore also needs permission to read and write the new table."""
+    if operation == "RestoreTableFromBackup":
+        yield AccessRequest(f"dynamodb:{operation}", body["BackupArn"])
+    else:
+        for name in filter(None, (body.get("SourceTableArn"), body.get("SourceTableName"))):
+            yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name))
+    target = body["TargetTableName"]
+    for action in ("Scan", "Query", "GetItem", "PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem"):
+        yield AccessRequest(f"dynamodb:{action}", arns.table(target), target, exists=False)
+
+
+def _on_backups(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+    yield AccessRequest("dynamodb:ListBackups", f"{arns.table(body.get('TableName') or '*')}/backup/*")
 
 
 _Namer = Callable[[dict[str, Any], _Arns], Iterator[AccessRequest]]
@@ -394,6 +410,9 @@ _NAMERS: dict[str, _Namer] = {
     "StartBulkPutItems": _on_bulk_put,
     **{f"Describe{noun}": partial(_on_job, "Describe", noun) for noun in ("Export", "Import", "BulkOperation")},
     "CancelBulkOperation": partial(_on_job, "Cancel", "BulkOperation"),
+    **{f"{verb}Backup": partial(_on_job, verb, "Backup") for verb in ("Describe", "Delete")},
+    **{each: partial(_on_restore, each) for each in ("RestoreTableFromBackup", "RestoreTableToPointInTime")},
+    "ListBackups": _on_backups,
     "ListTables": _on_all_tables,
     "ListStreams": _on_streams,
 }

@@ -80,6 +80,8 @@ class Router:
         self.guard = self._make_guard(keyring, known_keys, clock)
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, REGISTRY)
         storage = storage or ConfiguredStorage(settings)
+        self._storage, self._random = storage, random
+        self._archive_check: asyncio.Task[None] | None = None
         job_context = JobContext(self.catalog, self.executor, storage, clock, random)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
@@ -163,6 +165,9 @@ class Router:
             await self.catalog.ready()
             await self._fault_agent.start(self.faults.apply)
             self.jobs.start()
+            if shared and (archive := self._storage.archive) is not None:
+                check = self.catalog.archive.check_shared(archive, f"router {self._settings.name}", self._random)
+                self._archive_check = asyncio.create_task(check)
             self._policy_watch = asyncio.create_task(watch_policies(self.catalog, self._file_users, self._settings))
             if self._https is not None:
                 self._refreshing = asyncio.create_task(_refresh(self._https))
@@ -171,7 +176,7 @@ class Router:
 
     async def stop(self) -> None:
         """Stop accepting requests, finish those in flight, and shut down."""
-        for task in (self._refreshing, self._policy_watch):
+        for task in (self._refreshing, self._archive_check, self._policy_watch):
             if task is not None:
                 task.cancel()
         for listener in self._listeners:

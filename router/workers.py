@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from trizone.cluster.archive.records import RESTORE
+from trizone.router.backups.restore_job import drop_partial_table, run_restore
 from trizone.router.jobs.new_table import open_table
 from trizone.router.jobs.run import Worker
 from trizone.router.transfers.export_job import run_export
@@ -12,4 +14,5 @@ WORKERS = {
     EXPORT: Worker(run_export),
     IMPORT: Worker(run_import, clean_up=open_table),
     BULK_PUT: Worker(run_bulk_put),
+    RESTORE: Worker(run_restore, clean_up=drop_partial_table),
 }

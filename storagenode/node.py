@@ -20,8 +20,10 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.cpu import CpuUse
 from trizone.cluster.disk import Disk
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.pace import LoadDetector, Pace
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import Executor as RequestExecutor
+from trizone.cluster.requests.pushed_catalog import PushedCatalog
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.topology import NodePlace, Topology
 from trizone.cluster.transport import Handlers, Server, Transport
@@ -33,8 +35,8 @@ from trizone.storagenode.catalog_follower import CatalogFollower
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
+from trizone.storagenode.followers.archive_feed import ArchiveFeeds
 from trizone.storagenode.followers.followers import Followers
-from trizone.storagenode.followers.propagation import NodeCatalog
 from trizone.storagenode.identity import start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -60,7 +62,6 @@ from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.folder import SnapshotFolder
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
-from trizone.storagenode.snapshots.pace import LoadDetector, Pace
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -289,7 +290,7 @@ class StorageNode:
         self.scrub = Scrub(
             clock, self.transport, log, replicas, self.peers, damaged, node, self.repairs, busy, executor, settings
         )
-        self.calls = RequestExecutor(self.transport, NodeCatalog(topology), clock, settings.cluster_id)
+        self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
         self.followers = Followers(settings, clock, replicas.__iter__, topology, self.calls, self.report_soon)
         self.propagation = self.followers.indexes
         self.settling = Settling(clock, tasks, replicas, topology, self.calls)
@@ -383,7 +384,8 @@ class StorageNode:
             settings, clock, self.log, self.flusher, space, replicas, self.peers, self.hand_overs, self.report_soon
         )
         busy = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
-        reads = ReadHandler(clock, tasks, busy, self.followers.regions, self.propagation)
+        archive = ArchiveFeeds(self.followers.loop, clock, self.settings, self.space, self.peers.short_nodes)
+        reads = ReadHandler(clock, tasks, busy, self.followers.regions, self.propagation, archive)
         writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get)
         dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks)
         self._endpoints: Endpoints = Endpoints(settings, clock, self._catalog.current, self.reports, dispatcher)

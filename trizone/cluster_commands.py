@@ -12,6 +12,7 @@ from trizone.cluster.access import OPERATOR, ROLES
 from trizone.cluster.ids import cluster_id
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster.text_files import TextError, parse_toml
+from trizone.cluster_backups.commands import add_backup_commands
 from trizone.errors import CommandError
 
 TOKEN_BYTES = 32
@@ -21,7 +22,7 @@ SECRET_BYTES = 30
 
 def add_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     """Add both commands to the command line."""
-    cluster = commands.add_parser("cluster", help="make what all processes of a new cluster share")
+    cluster = commands.add_parser("cluster", help="prepare, back up or restore a whole cluster")
     actions = cluster.add_subparsers(dest="action", required=True, metavar="ACTION")
     init = actions.add_parser("init", help="write a settings file with a new cluster's id and join token")
     init.add_argument("--file", type=Path, default=Path("cluster.toml"), metavar="FILE", help="(./cluster.toml)")
@@ -29,6 +30,7 @@ def add_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     init.add_argument("--admin", action="store_true", help="also make a first user (admin.toml) and access-keys.key")
     init.add_argument("--keep", action="store_true", help="do nothing if the file is there already")
     init.set_defaults(run=_init)
+    add_backup_commands(actions)
 
     certs = commands.add_parser("certs", help="make certificates for mutual TLS between processes, and for HTTPS")
     actions = certs.add_subparsers(dest="action", required=True, metavar="ACTION")

@@ -38,6 +38,7 @@ def greeting(cluster: Started, options: UpOptions) -> str:
         "    import boto3\n"
         f'    dynamodb = boto3.resource("dynamodb", endpoint_url="{cluster.endpoint}", '
         f'region_name="{cluster.region}"{keys})',
+        _archive(options),
         _next_steps(["status"], cluster.data, options),
     )
 
@@ -50,6 +51,7 @@ def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
         "\n".join(f"    {cluster.region:<{width}}  {cluster.endpoint}" for cluster in clusters),
         "A table gets a replica in another region by UpdateTable with ReplicaUpdates.",
         _access(clusters, options),
+        _archive(options),
         _next_steps(["regions", "status"], first.data.parent if len(clusters) > 1 else first.data, options),
     )
 
@@ -71,6 +73,12 @@ def _access(clusters: Sequence[Started], options: UpOptions) -> str:
         "Requests must be signed. If you have no user yet, create one and export the two variables that this prints:",
         "\n".join(creating),
     )
+
+
+def _archive(options: UpOptions) -> str:
+    if options.ephemeral or "archive" in options.settings:
+        return ""
+    return "Backups go to the data directory: they undo mistakes, not a lost disk. --set archive=URL moves them."
 
 
 def _next_steps(status: Sequence[str], data: Path, options: UpOptions) -> str:

@@ -36,6 +36,7 @@ ROUTER_SETTINGS = (
     "retry_seconds",
     "archive",
     "export_needs_recovery",
+    "incremental_export_seconds_min",
     "s3_endpoint",
     "s3_region",
     "s3_access_key_id",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from trizone.cluster.splits import INTERNAL_NAME
-from trizone.terminal import GREEN, RED, YELLOW, Styled, print_table
+from trizone.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 if TYPE_CHECKING:
     from trizone.nodes import NodeStatus
@@ -27,6 +27,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     """Print one line for each process and each table or, with `details`, each partition."""
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
+        content |= {"archive": status.archive} if status.archive else {}
         print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
         return
     print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
@@ -50,6 +51,15 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
     _show_hot(status)
+    _show_archive(status)
+
+
+def _show_archive(status: Status) -> None:
+    if (archive := status.archive) is not None:
+        lag = f", follows {counted(archive.tables, 'table')}, {archive.lag_seconds} s behind" if archive.tables else ""
+        print(f"\narchive {printable(archive.location) or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}")
+        for problem in archive.problems:
+            print(f"  {printable(problem)}")
 
 
 def _show_hot(status: Status) -> None:

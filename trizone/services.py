@@ -64,7 +64,9 @@ class Services:
         self._region = region
         self._folder = folder
         self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **node_settings}
-        self._admin_settings = admin_settings or {}
+        named = {name: value for name, value in (router_settings or {}).items() if name.startswith(("archive", "s3_"))}
+        self._storage_settings: dict[str, Any] = {"archive": (folder / "archive").absolute().as_uri(), **named}
+        self._admin_settings = {**self._storage_settings, **(admin_settings or {})}
         self._router_settings = router_settings or {}
         self._running: dict[str, AsyncExitStack] = {}  # by node name; closing a stack kills its node
         self._replicator_settings = replicator
@@ -224,7 +226,7 @@ class Services:
             seeds=tuple(node.address for node in self.nodes),
             regions=self._regions(),
             auth="enforce" if self._known_keys else "off",
-            **{"archive": (self._folder / "archive").absolute().as_uri(), **overrides},
+            **{**self._storage_settings, **overrides},
         )
         transport = self._transport(stack)
         router = Router(settings, transport, self._clock, self._random, known_keys=self._known_keys)

@@ -90,6 +90,17 @@ class AutoAdminStatus:
 
 
 @dataclass(frozen=True)
+class ArchiveStatus:
+    """The cluster's part of the archive. `tables` counts those whose changes it follows."""
+
+    location: str
+    size_bytes: int
+    tables: int
+    lag_seconds: float
+    problems: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class Status:
     """What `trizone status` prints."""
 
@@ -106,6 +117,8 @@ class Status:
     """For each partition that has lost its majority, the nodes that answer and hold its items."""
     sealed_partitions: tuple[PartitionStatus, ...] = ()
     jobs: Mapping[str, Job] = field(default_factory=dict)
+    archive: ArchiveStatus | None = None
+    """None while it is unused, or auto-admin has no leader."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -130,6 +143,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         tables=tuple(_tables(catalog, replicas)),
         silent=frozenset(process.address for process in silent),
         survivors=dict(_survivors(catalog, replicas)),
+        archive=next(_archives(members.values()), None),
         jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
     )
 
@@ -146,6 +160,12 @@ def _with_loads(
         replace(each, read_units=round(load.read, 1), write_units=round(load.write, 1), unsplittable=load.unsplittable)
         for each, load in pairs
     )
+
+
+def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatus]:
+    for each in (member.archive for member in members):
+        if each.size or each.tables or each.problems:
+            yield ArchiveStatus(each.location, each.size, each.tables, round(each.lag_seconds, 1), tuple(each.problems))
 
 
 def _processes(

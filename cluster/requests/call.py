@@ -40,7 +40,7 @@ def reads_changes(operation: NodeOperation) -> bool:
     if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges):
         return not operation.expect_active
     if isinstance(operation, storage_pb2.Statistics):
-        return bool(operation.reader)
+        return bool(operation.reader) or operation.archive.changes
     return isinstance(operation, storage_pb2.ReadRegion)
 
 

@@ -201,20 +201,72 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive")
     CATALOG_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     ROUTERS_FIELD_NUMBER: _ClassVar[int]
     PID_FIELD_NUMBER: _ClassVar[int]
     MEMBER_FIELD_NUMBER: _ClassVar[int]
     LOADS_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
     routers: _containers.RepeatedCompositeFieldContainer[_common_pb2.RouterRecord]
     pid: int
     member: MemberRecord
     loads: _containers.RepeatedCompositeFieldContainer[PartitionLoad]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ...) -> None: ...
+    archive: ArchiveStatus
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
+
+class ArchiveStatus(_message.Message):
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems")
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    LAG_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    location: str
+    size: int
+    tables: int
+    lag_seconds: float
+    damaged: int
+    problems: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ArchiveRequest(_message.Message):
+    __slots__ = ("cluster_id", "table", "probe", "process")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    PROBE_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    table: int
+    probe: str
+    process: str
+    def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ..., probe: _Optional[str] = ..., process: _Optional[str] = ...) -> None: ...
+
+class ArchiveReply(_message.Message):
+    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem")
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
+    LATEST_MS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NOT_LEADER_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    IN_DOUBT_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    root: str
+    earliest_ms: int
+    latest_ms: int
+    error_type: str
+    error_message: str
+    not_leader: bool
+    leader: str
+    in_doubt: bool
+    problem: str
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., in_doubt: bool = ..., problem: _Optional[str] = ...) -> None: ...
 
 class PartitionLoad(_message.Message):
     __slots__ = ("partition", "read", "write", "unsplittable")

@@ -219,12 +219,48 @@ class Query(_message.Message):
     def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ...) -> None: ...
 
 class Statistics(_message.Message):
-    __slots__ = ("index_wait", "reader")
+    __slots__ = ("index_wait", "reader", "archive")
     INDEX_WAIT_FIELD_NUMBER: _ClassVar[int]
     READER_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     index_wait: IndexWait
     reader: bytes
-    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ...) -> None: ...
+    archive: ArchiveRead
+    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ..., archive: _Optional[_Union[ArchiveRead, _Mapping]] = ...) -> None: ...
+
+class ArchiveRead(_message.Message):
+    __slots__ = ("items_from", "changes", "after", "epoch", "confirmed")
+    ITEMS_FROM_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    items_from: bytes
+    changes: bool
+    after: int
+    epoch: int
+    confirmed: int
+    def __init__(self, items_from: _Optional[bytes] = ..., changes: bool = ..., after: _Optional[int] = ..., epoch: _Optional[int] = ..., confirmed: _Optional[int] = ...) -> None: ...
+
+class ArchiveRows(_message.Message):
+    __slots__ = ("rows", "crc", "more", "last_key", "position", "epoch", "sealed_at", "gap")
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    CRC_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    SEALED_AT_FIELD_NUMBER: _ClassVar[int]
+    GAP_FIELD_NUMBER: _ClassVar[int]
+    rows: bytes
+    crc: int
+    more: bool
+    last_key: bytes
+    position: int
+    epoch: int
+    sealed_at: int
+    gap: bool
+    def __init__(self, rows: _Optional[bytes] = ..., crc: _Optional[int] = ..., more: bool = ..., last_key: _Optional[bytes] = ..., position: _Optional[int] = ..., epoch: _Optional[int] = ..., sealed_at: _Optional[int] = ..., gap: bool = ...) -> None: ...
 
 class IndexWait(_message.Message):
     __slots__ = ("index_table", "position", "wait_ms")
@@ -629,18 +665,20 @@ class Failure(_message.Message):
     def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ...) -> None: ...
 
 class StatisticsReply(_message.Message):
-    __slots__ = ("items", "size", "local_indexes", "index_lacks", "reader_position")
+    __slots__ = ("items", "size", "local_indexes", "index_lacks", "reader_position", "archive")
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     LOCAL_INDEXES_FIELD_NUMBER: _ClassVar[int]
     INDEX_LACKS_FIELD_NUMBER: _ClassVar[int]
     READER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     items: int
     size: int
     local_indexes: _containers.RepeatedCompositeFieldContainer[IndexStatistics]
     index_lacks: int
     reader_position: int
-    def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ..., local_indexes: _Optional[_Iterable[_Union[IndexStatistics, _Mapping]]] = ..., index_lacks: _Optional[int] = ..., reader_position: _Optional[int] = ...) -> None: ...
+    archive: ArchiveRows
+    def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ..., local_indexes: _Optional[_Iterable[_Union[IndexStatistics, _Mapping]]] = ..., index_lacks: _Optional[int] = ..., reader_position: _Optional[int] = ..., archive: _Optional[_Union[ArchiveRows, _Mapping]] = ...) -> None: ...
 
 class StreamReply(_message.Message):
     __slots__ = ("known", "first", "end", "trimmed", "applied", "records", "next_position", "next_number", "no_shard", "rolled_over", "shards")

@@ -85,15 +85,15 @@ def data_files(manifest: bytes) -> list[DataFile]:
 
 
 def _summary(export: Export, items: int, size: int, ended: float) -> dict[str, Any]:
-    times, kind = {"exportTime": _iso(export.time)}, {"exportType": "FULL_EXPORT"} if export.names_type else {}
+    times, kind = {"exportTime": iso_time(export.time)}, {"exportType": "FULL_EXPORT"} if export.names_type else {}
     if export.since is not None:
-        times = {"exportFromTime": _iso(export.since), "exportToTime": _iso(export.time)}
+        times = {"exportFromTime": iso_time(export.since), "exportToTime": iso_time(export.time)}
         kind = {"outputView": export.view, "exportType": "INCREMENTAL_EXPORT"}
     return {
         "version": "2020-06-30" if export.since is None else "2023-08-01",
         "exportArn": export.arn,
-        "startTime": _iso(export.started),
-        "endTime": _iso(ended),
+        "startTime": iso_time(export.started),
+        "endTime": iso_time(ended),
         "tableArn": export.arn.rpartition("/export/")[0],
         "tableId": export.table_id,
         **times,
@@ -109,7 +109,8 @@ def _summary(export: Export, items: int, size: int, ended: float) -> dict[str, A
     }
 
 
-def _iso(seconds: float) -> str:
+def iso_time(seconds: float) -> str:
+    """A time as DynamoDB writes it, in UTC with milliseconds."""
     time = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=round(seconds * 1000))
     return time.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 

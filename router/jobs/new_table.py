@@ -24,11 +24,11 @@ async def create_table(run: JobRun, definition: Table) -> Table:
     return run.context.table(run.job.table)
 
 
-async def open_table(run: JobRun) -> None:
+async def open_table(run: JobRun, **settings: object) -> None:
     """Make the job's table ACTIVE, if it exists. Its schema version rises, so nodes refuse the job's late writes."""
     catalog = run.context.catalog
     while (record := catalog.topology.tables.get(run.job.table)) is not None and record.table.loading:
-        table = replace(record.table, loading="")
+        table = replace(record.table, loading="", **settings)
         if table.status != "ACTIVE":
             raise unavailable("The table's partitions have no leaders yet")
         try:

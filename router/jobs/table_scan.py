@@ -52,4 +52,9 @@ async def scan_table(
             raise failure(reply)
         start = next_key(reply.query.last_key) if reply.query.last_key else query.end
         items = list(map(bytes, _items.decode(b"[%b]" % reply.query.items)))
-        yield RecordPage(items, reply.query.size, start, int.from_bytes(start[:4]) / (1 << 32))
+        yield RecordPage(items, reply.query.size, start, fraction_at(start))
+
+
+def fraction_at(key: bytes) -> float:
+    """The share of all hashes that lie below a row key."""
+    return int.from_bytes(key[:4]) / (1 << 32)

@@ -20,7 +20,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate against the local catalog, then have auto-admin delete the table."""
 
     async def run() -> bytes:
-        table = await find_table(body["TableName"], context)
+        table = await find_table(body["TableName"], context, restoring=True)
         if table.loading != "import":  # deleting the table cancels an import
             check_idle(table, "UPDATING")
         if table.deletion_protection:

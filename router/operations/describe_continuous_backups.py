@@ -15,6 +15,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Show the table's setting for point-in-time recovery."""
 
     async def run() -> bytes:
-        return orjson.dumps(describe_backups(await find_backup_source(body["TableName"], context)))
+        return orjson.dumps(await describe_backups(await find_backup_source(body["TableName"], context), context))
 
     return Work(run)

@@ -15,6 +15,7 @@ from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
+from trizone.router.backups.restores import restore_summary
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.tables.index_description import Counts
@@ -32,7 +33,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """The catalog's description, with the counts of all partitions."""
 
     async def run() -> bytes:
-        table = await find_table(body["TableName"], context)
+        table = await find_table(body["TableName"], context, restoring=True)
         items, size, local_indexes = await counts(table, context)
         description = describe(
             table,
@@ -45,7 +46,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             global_indexes=await index_counts(table, context),
         )
         show_warming(description, table, context.catalog.topology)
-        return orjson.dumps({"Table": description})
+        return orjson.dumps({"Table": description | restore_summary(table, context)})
 
     return Work(run)
 

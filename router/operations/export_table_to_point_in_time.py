@@ -10,6 +10,7 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
+from trizone.router.backups.times import export_source
 from trizone.router.context import RequestContext
 from trizone.router.operations.selection import wire_query
 from trizone.router.plan import Plan, Work
@@ -37,8 +38,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             table = await look_up(name, context)
             if table is None or table.status == "CREATING":
                 raise ApiError("TableNotFoundException", f"Table not found: {body['TableArn']}")
-            _check_time(body, table, context)
-            job = await start_job(EXPORT, request, table, context, _selection(body, table, context))
+            source = await export_source(body, table, context)
+            job = await start_job(EXPORT, request, table, context, _selection(body, table, context), source)
         if job.details(Transfer).request != request:
             raise ApiError(
                 "ExportConflictException", "Export conflict: Duplicate request detected with conflicting parameters"
@@ -61,21 +62,6 @@ def _check_type(body: dict[str, Any]) -> None:
         case _:
             problem = "Export Type expected to be Incremental Export when incremental export specification is provided"
     raise validation(f"Invalid Request: {problem}")
-
-
-def _check_time(body: dict[str, Any], table: Table, context: RequestContext) -> None:
-    """An export of the present can read the table itself. Any other needs the table's history."""
-    if "ExportTime" in body and not int(table.created) <= body["ExportTime"] <= context.clock.wall():
-        raise ApiError("InvalidExportTimeException", "Export Time is invalid")
-    of_the_past = "ExportTime" in body or "IncrementalExportSpecification" in body
-    if not table.recovery_days and (of_the_past or (context.settings and context.settings.export_needs_recovery)):
-        raise ApiError(
-            "PointInTimeRecoveryUnavailableException", f"Point in time recovery is not enabled for table '{table.name}'"
-        )
-    if of_the_past:
-        raise ApiError(
-            "InvalidExportTimeException", "Point in Time Recovery is not available for specified export time"
-        )
 
 
 def _selection(body: dict[str, Any], table: Table, context: RequestContext) -> bytes:

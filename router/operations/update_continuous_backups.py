@@ -16,7 +16,7 @@ _log = logging.getLogger(__name__)
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Store the setting for point-in-time recovery, and warn that it protects nothing yet."""
+    """Store the setting for point-in-time recovery, and warn if it protects nothing."""
 
     async def run() -> bytes:
         changed = await change_table(
@@ -24,12 +24,14 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"]),
             context,
         )
-        if changed.recovery_days:
+        if changed.recovery_days and (context.storage is None or context.storage.archive is None):
             _log.warning(
-                "point-in-time recovery was enabled for table %s, but Trizone only stores this setting: "
+                "point-in-time recovery was enabled for table %s, but the cluster has no archive: "
                 "it keeps no backups and cannot restore the table",
                 changed.name,
             )
-        return orjson.dumps(describe_backups(changed))
+        if changed.archived and not changed.recovery_days:
+            await context.catalog.archive.window(changed.id)  # the window ends now, even if it is enabled again at once
+        return orjson.dumps(await describe_backups(changed, context))
 
     return Work(run)

@@ -13,6 +13,7 @@ ARN_LENGTH_MAX = 1024
 # DynamoDB lists the members of an enum in an order of its own, which is part of its error texts.
 ENUM_ORDER: dict[str, tuple[str, ...]] = {
     "AttributeAction": ("ADD", "PUT", "DELETE"),
+    "BackupTypeFilter": ("ALL", "AWS_BACKUP", "USER", "SYSTEM"),
     "ComparisonOperator": (
         "IN", "NULL", "BETWEEN", "LT", "NOT_CONTAINS", "EQ", "GT", "NOT_NULL", "NE", "LE", "BEGINS_WITH", "GE",
         "CONTAINS",
@@ -89,5 +90,5 @@ PATTERNS: dict[str, str] = {
 }
 
 # Operations on tables word a missing or short TableName differently from those on items.
-TABLE_OPERATIONS = frozenset({"CreateTable", "DeleteTable", "DescribeTable", "UpdateTable"})
+TABLE_OPERATIONS = frozenset({"CreateBackup", "CreateTable", "DeleteTable", "DescribeTable", "UpdateTable"})
 TABLE_NAME_LENGTH_MIN = 3

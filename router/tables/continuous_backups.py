@@ -1,4 +1,4 @@
-"""The setting for point-in-time recovery. Trizone stores and shows it, and cannot restore a table yet.
+"""The setting for point-in-time recovery, and its window. A cluster without an archive accepts the setting too.
 
 Terraform and OpenTofu taint a table whose setting is refused, and delete it at the next apply. Rules and texts:
 DDB-TABLE-083 to 085 and 111.
@@ -6,11 +6,14 @@ DDB-TABLE-083 to 085 and 111.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
 
+from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
@@ -22,7 +25,7 @@ DEFAULT_RECOVERY_DAYS: Final = 35
 async def find_backup_source(name: str, context: RequestContext) -> Table:
     """The table of this name or ARN. Raises `TableNotFoundException`, which only backup operations use."""
     table = await look_up(own_table_name(name, context.region, context.account_id), context)
-    if table is None:
+    if table is None or table.status == "CREATING":
         raise ApiError("TableNotFoundException", f"Table not found: {name}")
     return table
 
@@ -37,11 +40,27 @@ def with_recovery(table: Table, wanted: Mapping[str, Any]) -> Table:
     return msgspec.structs.replace(table, recovery_days=0)
 
 
-def describe_backups(table: Table) -> dict[str, Any]:
-    """The response of both operations. It has no restorable times, because no time can be restored."""
+async def recovery_window(table: Table, context: RequestContext) -> ArchivedPeriod | None:
+    """The table's restorable times; None while the archive does not hold it. Raises ApiError."""
+    if not table.recovery_days or not context.catalog.topology.enabled(Feature.ARCHIVE):
+        return None
+    return await context.catalog.archive.window(table.id)
+
+
+def earliest_shown(window: ArchivedPeriod) -> int:
+    """EarliestRestorableDateTime is a whole second, as on DynamoDB: some SDKs send no fractions."""
+    return window.period.first // 1000
+
+
+async def describe_backups(table: Table, context: RequestContext) -> dict[str, Any]:
+    """The response of both operations. It has no times while nothing can be restored, as without auto-admin."""
     recovery: dict[str, Any] = {"PointInTimeRecoveryStatus": "DISABLED"}
     if table.recovery_days:
         recovery = {"PointInTimeRecoveryStatus": "ENABLED", "RecoveryPeriodInDays": table.recovery_days}
+    with contextlib.suppress(ApiError):
+        if (window := await recovery_window(table, context)) is not None:
+            recovery["EarliestRestorableDateTime"] = earliest_shown(window)
+            recovery["LatestRestorableDateTime"] = window.period.last / 1000
     # DynamoDB reports ContinuousBackupsStatus as ENABLED for every table.
     shown = {"ContinuousBackupsStatus": "ENABLED", "PointInTimeRecoveryDescription": recovery}
     return {"ContinuousBackupsDescription": shown}

@@ -6,6 +6,7 @@ import re
 
 from msgspec.structs import replace
 
+from trizone.cluster.archive.records import RESTORE
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.router.catalog import table_name
@@ -37,14 +38,14 @@ def own_table_name(name: str, region: str, account_id: str) -> str:
     return table_name(name)
 
 
-async def find_table(name: str, context: RequestContext) -> Table:
+async def find_table(name: str, context: RequestContext, *, restoring: bool = False) -> Table:
     """The table of this name or ARN, whatever its status; asks auto-admin before it says that there is none.
 
-    Raises `ResourceNotFoundException`.
+    Raises `ResourceNotFoundException`, as DynamoDB does also during the table's restore, unless `restoring`.
     """
     name = own_table_name(name, context.region, context.account_id)
     table = await look_up(name, context)
-    if table is None:
+    if table is None or (table.loading == RESTORE and not restoring):
         raise table_not_found(name)
     return table
 
@@ -52,7 +53,7 @@ async def find_table(name: str, context: RequestContext) -> Table:
 async def look_up(name: str, context: RequestContext) -> Table | None:
     """The table of this name, None only if auto-admin has none either."""
     table = context.catalog.topology.table_named(name)
-    if table is None:
+    if table is None or table.loading:
         await context.catalog.refresh()
         table = context.catalog.topology.table_named(name)
     return replace(table, status="CREATING") if table is not None and table.loading else table

@@ -12,16 +12,17 @@ from trizone.router.transfers.transfer import Transfer
 
 def describe_export(job: Job) -> dict[str, Any]:
     """The ExportDescription."""
-    transfer = job.details(Transfer)
+    transfer, export = job.details(Transfer), export_of(job)
+    period = {"ExportFromTime": export.since, "ExportToTime": export.time, "ExportViewType": export.view}
     shown = {
-        "ExportTime": job.started,
         **transfer.request,
+        **({"ExportTime": export.time} if export.since is None else {"IncrementalExportSpecification": period}),
         "ExportArn": transfer.arn,
         "ExportStatus": _status(job),
         "TableId": transfer.table_id,
     }
     if job.state == "COMPLETED":
-        shown["ExportManifest"] = export_of(job).key(SUMMARY)
+        shown["ExportManifest"] = export.key(SUMMARY)
         shown |= {"ItemCount": transfer.counts.items, "BilledSizeBytes": transfer.counts.size}
     return shown | _outcome(job)
 

@@ -8,6 +8,7 @@ import msgspec
 
 from trizone.cluster.jobs import Job
 from trizone.cluster.wire import storage_pb2
+from trizone.router.backups.sources import ArchivedRecords
 from trizone.router.formats.manifests import Export
 from trizone.router.jobs.run import JobRun
 from trizone.router.jobs.table_scan import scan_table
@@ -33,18 +34,26 @@ async def run_export(run: JobRun) -> None:
 
 
 def _source(run: JobRun, transfer: Transfer) -> RecordSource:
-    return partial(scan_table, run.context, run.job.table, storage_pb2.Query.FromString(transfer.selection))
+    selection, export = storage_pb2.Query.FromString(transfer.selection), export_of(run.job)
+    if transfer.archived is None:
+        return partial(scan_table, run.context, run.job.table, selection)
+    records = ArchivedRecords(run.context, transfer.archived, selection)
+    return records.items if export.since is None else partial(records.changes, transfer.key_names, export.view)
 
 
 def export_of(job: Job) -> Export:
     """What the manifest says about the job's export."""
     transfer = job.details(Transfer)
     request = transfer.request
+    period = request.get("IncrementalExportSpecification", {})
+    latest = job.started if transfer.archived is None else transfer.archived.period.last / 1000
     return Export(
         arn=transfer.arn,
         table_id=transfer.table_id,
         started=job.started,
-        time=request.get("ExportTime", job.started),
+        time=period.get("ExportToTime", latest) if period else request.get("ExportTime", latest),
+        since=period.get("ExportFromTime"),
+        view=period.get("ExportViewType", "NEW_AND_OLD_IMAGES"),
         bucket=request["S3Bucket"],
         prefix=request.get("S3Prefix"),
         format=request["ExportFormat"],

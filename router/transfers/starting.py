@@ -6,6 +6,7 @@ import uuid
 from hashlib import blake2b
 from typing import Any, Final
 
+from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.features import Feature
 from trizone.cluster.jobs import JOBS, Job
 from trizone.dynamo.errors import unavailable, validation
@@ -33,7 +34,12 @@ async def earlier_job(kind: str, request: dict[str, Any], context: RequestContex
 
 
 async def start_job(
-    kind: str, request: dict[str, Any], table: Table, context: RequestContext, selection: bytes = b""
+    kind: str,
+    request: dict[str, Any],
+    table: Table,
+    context: RequestContext,
+    selection: bytes = b"",
+    archived: ArchivedPeriod | None = None,
 ) -> Job:
     """The new job, or that of a concurrent request with the same token. The job creates `table` if it has no id."""
     if context.storage is None or not context.storage.has_buckets:
@@ -43,7 +49,15 @@ async def start_job(
     now = round(context.clock.wall(), 3)
     arn = table_arn(context.region, context.account_id, table.name)
     arn += f"/{kind}/{transfer_id(now, context.random.bytes(4))}"
-    transfer = Transfer(arn, request, table.table_id, definition=None if table.id else table, selection=selection)
+    transfer = Transfer(
+        arn,
+        request,
+        table.table_id,
+        definition=None if table.id else table,
+        selection=selection,
+        archived=archived,
+        key_names=table.keys.attributes,
+    )
     job = Job(kind, table.id, table.name, now).with_details(transfer)
     if len(job.detail) > DETAIL_BYTES_MAX:
         raise validation(f"Invalid Request: The parameters are larger than {DETAIL_BYTES_MAX} bytes")

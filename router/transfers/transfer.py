@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.dynamo.table import Table
 
 EXPORT: Final = "export"
@@ -35,6 +36,9 @@ class Transfer(msgspec.Struct, frozen=True, omit_defaults=True):
     """The table that an import creates."""
     selection: bytes = b""
     """An export's FilterSpecification as a serialized `Query`."""
+    archived: ArchivedPeriod | None = None
+    """What an export reads from the archive; None: the live table."""
+    key_names: tuple[str, ...] = ()
 
     @property
     def table_arn(self) -> str:

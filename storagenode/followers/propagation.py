@@ -6,8 +6,7 @@ a request are batched into the next one.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
@@ -16,7 +15,7 @@ from typing import NamedTuple
 from trizone.cluster.clock import Clock
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor as RequestExecutor
-from trizone.cluster.topology import Partition, Topology
+from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.change import Touch
 from trizone.dynamo.codec import verify
@@ -38,23 +37,6 @@ TOUCHED_ROWS = 128
 FILL_WAITING_ROWS_MAX = 1_000
 """The backfill pauses while more rows than this are queued, to leave room for writes."""
 CHECKPOINT_ITEMS = 2_000
-REFRESH_SECONDS = 0.05
-
-
-class NodeCatalog:
-    """The node's view of the catalog, for the executor of its requests."""
-
-    def __init__(self, topology: Callable[[], Topology]) -> None:
-        self._topology = topology
-
-    @property
-    def topology(self) -> Topology:
-        """The newest view."""
-        return self._topology()
-
-    async def refresh(self) -> None:
-        """Wait briefly for the next change that auto-admin pushes."""
-        await asyncio.sleep(REFRESH_SECONDS)
 
 
 class IndexLag(NamedTuple):

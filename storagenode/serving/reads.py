@@ -9,6 +9,7 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.followers.archive_feed import ArchiveFeeds
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.followers.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -30,13 +31,20 @@ class ReadHandler:
     """The read path of all replicas of a node. Long reads pause between slices while `is_busy`."""
 
     def __init__(
-        self, clock: Clock, tasks: Tasks, is_busy: Callable[[], bool], regions: Regions, propagation: Propagation
+        self,
+        clock: Clock,
+        tasks: Tasks,
+        is_busy: Callable[[], bool],
+        regions: Regions,
+        propagation: Propagation,
+        archive: ArchiveFeeds,
     ) -> None:
         self._clock = clock
         self._tasks = tasks
         self._is_busy = is_busy
         self._regions = regions
         self._propagation = propagation
+        self._archive = archive
 
     def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
         """Answer or start a request of one of the kinds in `READS`. Raises CorruptItem, StoreBroken."""
@@ -62,7 +70,9 @@ class ReadHandler:
             self._statistics(hosted, request.statistics, responder)
 
     def _statistics(self, hosted: HostedReplica, request: storage_pb2.Statistics, responder: Responder) -> None:
-        if not (request.reader or request.HasField("index_wait")):
+        if request.HasField("archive"):
+            self._archive.handle(hosted, request.archive, responder)
+        elif not (request.reader or request.HasField("index_wait")):
             responder.statistics(hosted.partition.statistics())
         elif not hosted.may_read():
             responder.refuse(hosted.not_serving())

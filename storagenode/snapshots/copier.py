@@ -15,6 +15,7 @@ from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.pace import Pace
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
@@ -23,7 +24,6 @@ from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
 from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.snapshots.pace import Pace
 from trizone.storagenode.snapshots.walking import require_whole
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine

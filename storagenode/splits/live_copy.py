@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.key_range import KeyRange
+from trizone.cluster.pace import Pace
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.pace import Pace
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Store, StoreError, Stores, WriteBatch
 

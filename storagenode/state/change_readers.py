@@ -26,6 +26,8 @@ from trizone.storagenode.storage.store import Store, WriteBatch
 INDEX: Final = "index"
 REGION: Final = "region"
 STREAM: Final = "stream"
+ARCHIVE: Final = "archive"
+ARCHIVE_READER: Final = b"archive 0"
 
 _POSITION = struct.Struct("<Q")
 _FILL = struct.Struct("<BQ")
@@ -55,7 +57,8 @@ def reader_names(table: Table | None) -> tuple[bytes, ...]:
     if table is None:
         return ()
     indexes = tuple(index_reader(index.table) for index in table.global_indexes)
-    return indexes + tuple(region_reader(replica.number) for replica in readers_of(table))
+    regions = tuple(region_reader(replica.number) for replica in readers_of(table))
+    return indexes + regions + ((ARCHIVE_READER,) if table.archived else ())
 
 
 def fill_ids(table: Table) -> tuple[int, ...]:
@@ -97,7 +100,7 @@ class ChangeSpan(NamedTuple):
 class Reader(NamedTuple):
     """One reader of a partition. It needs no change row up to `position`.
 
-    `id` is the index's table id, the region's number or the stream's label. A stream has no `fill`.
+    `id` is the index's table id, the region's number or the stream's label. Only the first two have a `fill`.
     """
 
     kind: str

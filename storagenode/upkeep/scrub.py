@@ -15,6 +15,7 @@ from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.pace import Pace
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.transport import Transport, TransportError
 from trizone.cluster.wire import replication_pb2
@@ -24,7 +25,6 @@ from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.snapshots.pace import Pace
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage.row_sums import RowWalk

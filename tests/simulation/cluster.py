@@ -328,7 +328,9 @@ class AutoAdminMember(Member):
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         executor = SimulatedExecutor(Random(self._random.getrandbits(62)))
-        self.service = AutoAdmin(self._settings, self._state, transport, executor, self.clock, self.seeded())
+        self.service = AutoAdmin(
+            self._settings, self._state, transport, executor, self.clock, self.seeded(), self._cluster.storage
+        )
         process.start(self.service.start())
 
     def lose_disk(self) -> None:

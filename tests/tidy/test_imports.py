@@ -18,6 +18,7 @@ MAY_IMPORT = {
     "cluster": {
         "lmdb",
         "obstore",
+        "isal",
         *(
             "dynamo",
             "replication",
@@ -69,6 +70,7 @@ ONLY_IN = {
     "amazon": ("router/formats/ion_rows.py",),
     "httptools": ("router/http.py",),
     "isal": (
+        "cluster/archive/encoding.py",
         "dynamo/checksum.py",
         "router/content_coding.py",
         "router/formats/streams.py",
@@ -82,6 +84,9 @@ PURE = (
     "dynamo/",
     "replication/",
     "cluster/access.py",
+    "cluster/archive/manifest.py",
+    "cluster/archive/records.py",
+    "autoadmin/archive/needs.py",
     "cluster/ids.py",
     "cluster/load.py",
     "cluster/throttling.py",

@@ -44,5 +44,5 @@ def test_clients_cannot_fill_the_log_or_the_labels_with_names(caplog):
     names = [operations.unknown(b"DynamoDB_20120810.New%d" % (number % 100)) for number in range(200)]
     assert names[:100] == names[100:]
     assert set(names) == {"", *(f"New{number}" for number in range(UNKNOWN_MAX))}
-    assert operations.not_built("CreateBackup") == "CreateBackup"
+    assert operations.not_built("DescribeKinesisStreamingDestination") == "DescribeKinesisStreamingDestination"
     assert len(caplog.records) == UNKNOWN_MAX + 1

@@ -157,9 +157,9 @@ def test_a12_an_operation_that_does_not_exist(target: str) -> None:
 
 
 def test_a12_an_operation_that_is_not_built_yet() -> None:
-    answer = Front(empty).send(target="DynamoDB_20120810.CreateBackup")
+    answer = Front(empty).send(target="DynamoDB_20120810.DescribeKinesisStreamingDestination")
     assert answer.json["__type"] == "com.amazon.coral.service#UnknownOperationException"
-    assert "CreateBackup" in answer.json["message"]
+    assert "DescribeKinesisStreamingDestination" in answer.json["message"]
 
 
 def test_a12_a_request_without_target() -> None:

@@ -15,6 +15,7 @@ from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import replication_pb2
@@ -26,7 +27,6 @@ from trizone.storagenode.snapshots.folder import Snapshot, SnapshotFolder, Snaps
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.snapshots.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
 from trizone.storagenode.snapshots.source import METHOD, SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace

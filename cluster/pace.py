@@ -38,7 +38,7 @@ class LoadDetector:
 
 
 class Pace:
-    """One rate limit for all bulk work of a node, in bytes per second.
+    """One rate limit for all bulk work of a process, in bytes per second.
 
     The limit is raised while `hurries` is true and lowered while `is_busy` is true.
     """

@@ -1,0 +1,1 @@
+"""Writes and maintains the archive while this member leads."""

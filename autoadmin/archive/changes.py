@@ -1,0 +1,169 @@
+"""Copies a table's change rows to the archive, and gives each its time.
+
+A change has the time of its leader's clock, clamped to what the archiver has observed: it happened after the last read
+that did not find it, and before the reply that holds it. So a restorable time never gains a change later, and a wrong
+clock on a storage node moves a change by at most one polling interval.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.archive.partitions import read_partition
+from trizone.autoadmin.archive.writer import TableWriter
+from trizone.cluster.archive import manifest as manifests
+from trizone.cluster.archive.encoding import CHANGES, ChangeRow
+from trizone.cluster.archive.manifest import FOREVER, Cursor, TableManifest
+from trizone.cluster.clock import Clock
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.topology import Partition, PartitionState
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, unavailable
+
+READS_AT_ONCE: Final = 8
+
+
+class GapError(Exception):
+    """A partition no longer has changes that the archive lacks."""
+
+
+def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
+    """One partition's rows with times above `through` that never fall. Times round up to the next millisecond."""
+    time = through + 1
+    return [(key, time := max(time, min(stamp, now) + 1), before, after) for key, stamp, before, after in rows]
+
+
+class ChangeCopy:
+    """Follows one table from its saved manifest. Discard it after an ObjectStoreError or a GapError.
+
+    Cursors that pass no change advance only in memory, so an idle table writes nothing.
+    """
+
+    def __init__(self, writer: TableWriter, calls: Executor, clock: Clock) -> None:
+        self._writer = writer
+        self._calls = calls
+        self._clock = clock
+        self._cursors = dict(writer.saved.cursors)
+        self._time = writer.saved.clock
+        self._rows: list[ChangeRow] = []
+        self._size = 0
+        self._released: set[int] = set()
+        self._counts: dict[int, tuple[int, int]] = {}
+
+    @property
+    def through(self) -> int:
+        """The time up to which all changes were read."""
+        return min((cursor.through for cursor in self._cursors.values()), default=0)
+
+    @property
+    def counts(self) -> tuple[int, int]:
+        """The table's items and bytes at the last read."""
+        return sum(items for items, _ in self._counts.values()), sum(size for _, size in self._counts.values())
+
+    def _now(self) -> int:
+        self._time = max(self._time, int(self._clock.wall() * 1000))
+        return self._time
+
+    async def begin(self) -> None:
+        """Start at each partition's current position. Raises ApiError."""
+        self._time += 1
+        began, cursors = self._now(), {}
+        for partition in self._calls.topology.partitions_of(self._writer.folder.table):
+            reply = await read_partition(self._calls, partition, storage_pb2.ArchiveRead())
+            cursors[partition.id] = Cursor(reply.archive.position, reply.archive.epoch, began)
+        self._cursors, self._time = cursors, self._now() + 1
+        await self._writer.save(replace(self._advanced(), origin=self._time))
+
+    async def copy(self, *, flush: bool) -> None:
+        """Archive the changes so far. Raises ApiError after it has copied those of the partitions that answer.
+
+        With `flush`, the saved `through` then includes every write acknowledged before this call: the second pass
+        raises it above the times that the first has assigned.
+        """
+        failure = await self._read_all() or (await self._read_all() if flush else None)
+        if flush or self._rows or self._cursors.keys() != self._writer.saved.cursors.keys():
+            await self._save()
+        await self._release_parents()
+        if failure is not None:
+            raise failure
+
+    def _advanced(self) -> TableManifest:
+        return replace(self._writer.saved, cursors=dict(self._cursors), clock=self._time)
+
+    async def _save(self) -> None:
+        runs = (await self._writer.put_changes(self._rows),) if self._rows else ()
+        await self._writer.save(replace(self._advanced(), runs=self._writer.saved.runs + runs))
+        self._rows, self._size = [], 0
+
+    async def _read_all(self) -> ApiError | None:
+        waiting, failure = list(self._cursors), None
+        while waiting:
+            turn, waiting = waiting[:READS_AT_ONCE], waiting[READS_AT_ONCE:]
+            for result in await asyncio.gather(*map(self._read, turn)):
+                if isinstance(result, GapError):
+                    raise result
+                if isinstance(result, ApiError):
+                    failure = result
+                else:
+                    waiting += result
+            if self._size >= manifests.RUN_BYTES:
+                await self._save()
+                waiting += [each for each in self._cursors if waiting and not failure and each not in waiting]
+        return failure
+
+    async def _read(self, partition_id: int) -> tuple[int, ...] | ApiError | GapError:
+        """Read one slice. Returns the partitions to read next."""
+        partition, cursor = self._calls.topology.partition(partition_id), self._cursors[partition_id]
+        if partition is None or partition.state is PartitionState.DROPPED:
+            return GapError(f"partition {partition_id} is gone")
+        request = storage_pb2.ArchiveRead(
+            changes=True, after=cursor.position, epoch=cursor.epoch, confirmed=self._durable(partition_id)
+        )
+        asked_at = self._now()
+        try:
+            reply = await read_partition(self._calls, partition, request)
+        except ApiError as error:
+            return error
+        if reply.archive.gap:
+            return GapError(f"partition {partition_id} has given up changes that were not archived")
+        self._counts[partition_id] = (reply.items, reply.size)
+        return self._take(partition, reply.archive, asked_at)
+
+    def _durable(self, partition: int) -> int:
+        saved = self._writer.saved.cursors.get(partition)
+        return 0 if saved is None else saved.position
+
+    def _take(self, partition: Partition, found: storage_pb2.ArchiveRows, asked_at: int) -> tuple[int, ...] | ApiError:
+        through = self._cursors[partition.id].through
+        if rows := timed(CHANGES.decode(found.rows), through, self._now()):
+            self._rows += rows
+            self._size += len(found.rows)
+            through, self._time = rows[-1][1] - 1, max(self._time, rows[-1][1])
+        is_last = not (found.more or found.sealed_at)
+        self._cursors[partition.id] = Cursor(
+            found.position, found.epoch, max(through, asked_at) if is_last else through
+        )
+        if found.more or is_last:
+            return (partition.id,) if found.more else ()
+        if not partition.children:
+            return unavailable(f"Partition {partition.id} is splitting")
+        del self._cursors[partition.id], self._counts[partition.id]
+        self._cursors |= dict.fromkeys(partition.children, Cursor(found.sealed_at, found.epoch, through))
+        return partition.children
+
+    async def _release_parents(self) -> None:
+        """Confirm the sealed partitions that the cursors have passed, so that they can be dropped."""
+        unread = set(self._writer.saved.cursors)
+        for parent in self._calls.topology.sealed_partitions_of(self._writer.folder.table):
+            if parent.id in unread:
+                unread.update(parent.children)
+            elif parent.id not in self._released:
+                with contextlib.suppress(ApiError):
+                    request = storage_pb2.ArchiveRead(changes=True, confirmed=FOREVER)
+                    reply = await read_partition(self._calls, parent, request)
+                    if 0 < reply.archive.sealed_at <= reply.reader_position:
+                        self._released.add(parent.id)

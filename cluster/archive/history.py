@@ -1,0 +1,160 @@
+"""Reads a table's items at a past time, or its net changes in a period, in key order.
+
+It folds the changes of one range of keys at a time, so memory holds that range and the runs' indexes.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from operator import attrgetter
+from typing import Final, NamedTuple, TypeAlias, TypeVar
+
+from trizone.cluster.archive.encoding import CHANGES, ITEMS, Block, ChangeRow, ItemRow
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.manifest import Period, Run, TableManifest
+from trizone.cluster.key_range import KeyRange
+from trizone.cluster.objects.store import ObjectStoreError
+from trizone.dynamo import codec
+
+RANGE_BYTES = 16 << 20
+PAGE_BYTES: Final = 256 << 10
+PAGE_ROWS = 500
+
+_Folded: TypeAlias = dict[bytes, ChangeRow]
+
+
+class NotArchivedError(ObjectStoreError):
+    """The manifest does not cover the time."""
+
+    code = "NotArchived"
+
+    def __init__(self) -> None:
+        super().__init__("The archive does not hold the table at that time; do all servers share one archive?")
+
+
+class PastItem(NamedTuple):
+    """An item's row key, its size in DynamoDB's bytes and its canonical JSON."""
+
+    key: bytes
+    size: int
+    body: bytes
+
+
+class NetChange(NamedTuple):
+    """An item before and after a period, and the time of its last change. An absent image is empty."""
+
+    key: bytes
+    size: int
+    time: int
+    old: bytes
+    new: bytes
+
+
+_Record = TypeVar("_Record", PastItem, NetChange)
+
+
+async def items_at(folder: TableFolder, time: int, keys: KeyRange) -> AsyncIterator[list[PastItem]]:
+    """Pages of the table at this time. Raises ObjectStoreError and CorruptItem."""
+    manifest = await folder.manifest()
+    snapshot = manifest.snapshot_for(time)
+    if snapshot is None:
+        raise NotArchivedError
+    runs, period = await folder.runs(snapshot), Period(snapshot.first + 1, max(time, snapshot.last))
+    async for part, changes in _folded(folder, manifest, period, keys, lambda old, new: state_at(time, old, new)):
+        changed, done = sorted(changes), 0
+        async for rows in _snapshot_rows(folder, runs, part):
+            end = bisect_right(changed, rows[-1][0])
+            merged = dict(rows) | {key: changes[key][3] for key in changed[done:end]}
+            done = end
+            for page in _pages(_items(sorted(merged.items()))):
+                yield page
+        for page in _pages(_items((key, changes[key][3]) for key in changed[done:])):
+            yield page
+
+
+def state_at(time: int, known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
+    """Fold an item's changes into one that ends with its state at `time`. The first later change is undone."""
+    key, changed_at, before, after = change
+    return (key, changed_at, b"", after) if changed_at <= time else known or (key, changed_at, b"", before)
+
+
+async def changes_in(folder: TableFolder, period: Period, keys: KeyRange) -> AsyncIterator[list[NetChange]]:
+    """Pages of the items that differ between the two ends of the period. Raises as `items_at` does."""
+    manifest = await folder.manifest()
+    if not manifest.covers(period):
+        raise NotArchivedError
+    async for _, changes in _folded(folder, manifest, Period(period.first + 1, period.last), keys, _joined):
+        for page in _pages(_net_changes(changes)):
+            yield page
+
+
+def _joined(known: ChangeRow | None, change: ChangeRow) -> ChangeRow:
+    return change if known is None else (change[0], change[1], known[2], change[3])
+
+
+def _net_changes(changes: _Folded) -> Iterator[NetChange]:
+    for key in sorted(changes):
+        _, time, before, after = changes[key]
+        (old_size, old), (new_size, new) = codec.opened(key, before) if before else (0, b""), codec.opened(key, after)
+        if old != new:
+            yield NetChange(key, old_size + new_size, time, old, new)
+
+
+def _items(rows: Iterable[ItemRow]) -> Iterator[PastItem]:
+    return (PastItem(key, *codec.opened(key, stored)) for key, stored in rows if len(stored) > codec.HEADER_SIZE)
+
+
+def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
+    page, size = [], 0
+    for record in records:
+        page.append(record)
+        size += record.size
+        if size >= PAGE_BYTES or len(page) >= PAGE_ROWS:
+            yield page
+            page, size = [], 0
+    if page:
+        yield page
+
+
+async def _snapshot_rows(folder: TableFolder, runs: list[Run], keys: KeyRange) -> AsyncIterator[list[ItemRow]]:
+    first, last = (bisect_left(runs, key, key=attrgetter("last_key")) for key in (keys.low, keys.high))
+    for run in runs[first : last + 1]:
+        async for rows in folder.rows(run, _overlapping(await folder.index(run), keys), ITEMS):
+            if inside := [row for row in rows if keys.low <= row[0] < keys.high]:
+                yield inside
+
+
+async def _folded(
+    folder: TableFolder,
+    manifest: TableManifest,
+    period: Period,
+    keys: KeyRange,
+    fold: Callable[[ChangeRow | None, ChangeRow], ChangeRow],
+) -> AsyncIterator[tuple[KeyRange, _Folded]]:
+    """Consecutive ranges that make up `keys`, each with one row for every item that changed in the period."""
+    indexed = [(run, await folder.index(run)) for run in await folder.change_runs(manifest, period)]
+    for part in _ranges([block for _, index in indexed for block in _overlapping(index, keys)], keys):
+        folded: _Folded = {}
+        for run, index in indexed:
+            async for rows in folder.rows(run, _overlapping(index, part), CHANGES):
+                for row in rows:
+                    if period.first <= row[1] <= period.last and part.low <= row[0] < part.high:
+                        folded[row[0]] = fold(folded.get(row[0]), row)
+        yield part, folded
+
+
+def _ranges(blocks: list[Block], keys: KeyRange) -> Iterator[KeyRange]:
+    """Cut `keys` so that the blocks that begin in one range have about `RANGE_BYTES`."""
+    low, size = keys.low, 0
+    for block in sorted(blocks):
+        if size >= RANGE_BYTES and block.first_key > low:
+            yield KeyRange(low, block.first_key)
+            low, size = block.first_key, 0
+        size += block.raw_size
+    yield KeyRange(low, keys.high)
+
+
+def _overlapping(index: list[Block], keys: KeyRange) -> list[Block]:
+    first = bisect_left(index, keys.low, key=attrgetter("last_key"))
+    return index[first : bisect_left(index, keys.high, key=attrgetter("first_key"))]

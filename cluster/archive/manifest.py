@@ -1,0 +1,183 @@
+"""What the archive holds of one table, and which of it is still needed.
+
+Times are milliseconds since the epoch. The table "at" a time includes the changes of that time. A snapshot is read from
+the live table, so it is exact only together with the changes made while it was read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+FOREVER: Final = 1 << 62
+DAY_MS: Final = 86_400_000
+RUN_BYTES = 4 << 20
+"""A run ends at about this size, before compression."""
+MERGED_RUNS = 16
+SNAPSHOT_AFTER_BYTES = 64 << 20
+SNAPSHOTS_PER_PERIOD: Final = 7
+
+
+class Period(NamedTuple):
+    """The times from `first` to `last`, both inclusive."""
+
+    first: int
+    last: int
+
+    def overlaps(self, first: int, last: int) -> bool:
+        """Whether it shares a time with this period."""
+        return max(self.first, first) <= min(self.last, last)
+
+
+class Run(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An object of rows in key order. Changes have times from `first` to `last`, and were merged `level` times."""
+
+    name: str
+    size: int
+    raw_size: int
+    index_at: int
+    index_crc: int
+    last_key: bytes
+    first: int = 0
+    last: int = 0
+    level: int = 0
+
+
+class RunList(msgspec.Struct, frozen=True):
+    """An object that lists runs, with their total sizes."""
+
+    name: str
+    size: int
+    raw_size: int
+    first: int
+    last: int
+
+
+class TableSnapshot(RunList, frozen=True):
+    """The items, read between `first` and `last`. It can restore the times from `first` to `until`."""
+
+    until: int = FOREVER
+
+
+class Cursor(msgspec.Struct, frozen=True):
+    """A partition's archived changes end at the log `position`. Later ones get times above `through`."""
+
+    position: int
+    epoch: int
+    through: int
+
+
+class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The root of a table's objects. Its changes are those of `older`, then of `runs`, each item's in order."""
+
+    snapshots: tuple[TableSnapshot, ...] = ()
+    older: tuple[RunList, ...] = ()
+    runs: tuple[Run, ...] = ()
+    cursors: dict[int, Cursor] = {}
+    """By partition. Empty while the archive does not follow the table."""
+    origin: int = 0
+    """The changes have no gap since this time."""
+    clock: int = 0
+    """No time in the manifest is higher."""
+    recovery_since: int = 0
+    damaged: tuple[str, ...] = ()
+    damaged_at: int = 0
+    scrubbed_at: int = 0
+
+    @property
+    def through(self) -> int:
+        """The time up to which it has the changes of all partitions."""
+        return min((cursor.through for cursor in self.cursors.values()), default=0)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it follows the table, and can restore the time `through`."""
+        return bool(self.snapshots) and self.snapshots[-1].until == FOREVER
+
+    @property
+    def latest(self) -> int:
+        """The last time that it can restore; 0 if there is none."""
+        return self.through if self.is_current else max((each.until for each in self.snapshots), default=0)
+
+    @property
+    def size(self) -> int:
+        """The stored bytes of its runs."""
+        return sum(each.size for each in (*self.snapshots, *self.older)) + sum(run.size for run in self.runs)
+
+    def snapshot_for(self, time: int) -> TableSnapshot | None:
+        """The snapshot that restores this time."""
+        found = [each for each in self.snapshots if each.first <= time <= each.until]
+        return found[-1] if found and time <= self.latest else None
+
+    def covers(self, period: Period) -> bool:
+        """Whether it can restore every time of the period."""
+        time = period.first
+        while (snapshot := self.snapshot_for(time)) is not None and time < snapshot.until < period.last:
+            time = snapshot.until
+        return snapshot is not None and period.last <= min(snapshot.until, self.latest)
+
+    def window(self, days: int) -> Period | None:
+        """The times that point-in-time recovery offers."""
+        if not (days and self.recovery_since and self.is_current):
+            return None
+        return Period(max(self.recovery_since, self.through - days * DAY_MS), self.through)
+
+
+def with_snapshot(manifest: TableManifest, snapshot: TableSnapshot) -> TableManifest:
+    """Add a snapshot, which takes over from the one before it."""
+    return replace(manifest, snapshots=(*_ended(manifest.snapshots, snapshot.first), snapshot))
+
+
+def closed(manifest: TableManifest) -> TableManifest:
+    """The manifest once it no longer follows the table."""
+    return replace(manifest, snapshots=_ended(manifest.snapshots, manifest.through), cursors={}, recovery_since=0)
+
+
+def _ended(snapshots: Sequence[TableSnapshot], time: int) -> tuple[TableSnapshot, ...]:
+    return tuple(replace(each, until=time) if each.until == FOREVER else each for each in snapshots)
+
+
+def pruned(manifest: TableManifest, wanted: Sequence[Period]) -> TableManifest:
+    """Keep only what restores the wanted periods and, while it follows the table, the future."""
+    wanted, snapshots = [*wanted, Period(FOREVER, FOREVER)], []
+    for each in manifest.snapshots:
+        if ends := [period.last for period in wanted if period.overlaps(each.first, each.until)]:
+            snapshots.append(replace(each, until=min(each.until, max(ends))))
+    needed = [Period(each.first + 1, max(each.last, each.until)) for each in snapshots]
+    if manifest.cursors and not manifest.is_current:
+        needed.append(Period(manifest.origin, FOREVER))
+
+    def is_needed(part: Run | RunList) -> bool:
+        return any(period.overlaps(part.first, part.last) for period in needed)
+
+    older, runs = tuple(filter(is_needed, manifest.older)), tuple(filter(is_needed, manifest.runs))
+    return replace(manifest, snapshots=tuple(snapshots), older=older, runs=runs)
+
+
+def needs_snapshot(manifest: TableManifest, days: int) -> bool:
+    """A new snapshot bounds the changes that a restore reads, lets old ones expire, and replaces damaged objects."""
+    if not manifest.is_current:
+        return bool(manifest.cursors)
+    last = manifest.snapshots[-1]
+    parts: list[Run | RunList] = [*manifest.older, *manifest.runs]
+    later = [part for part in parts if part.last > last.first]
+    is_old = bool(days and later) and manifest.through - last.first > days * DAY_MS // SNAPSHOTS_PER_PERIOD
+    changed_bytes = sum(part.raw_size for part in later if part.first > last.last)
+    is_damaged = last.first < manifest.damaged_at <= manifest.through
+    return is_old or is_damaged or changed_bytes > max(last.raw_size, SNAPSHOT_AFTER_BYTES)
+
+
+def runs_to_merge(manifest: TableManifest) -> int:
+    """How many of the newest runs to merge. Runs merge with their own level, so a change is rewritten a few times."""
+    runs, count, size = manifest.runs, 0, 0
+    for run in reversed(runs):
+        is_final = run.raw_size >= RUN_BYTES // 2 or run.first < runs[-1].last - DAY_MS or run.name in manifest.damaged
+        if is_final or run.level > runs[-1].level:
+            break
+        count, size = count + 1, size + run.raw_size
+        if count >= MERGED_RUNS or size >= RUN_BYTES:
+            return count
+    return 0

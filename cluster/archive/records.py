@@ -1,0 +1,115 @@
+"""The catalog records that refer to the archive. A backup is a time that the archive must keep restorable."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.cluster.archive.manifest import Period
+from trizone.cluster.records import RecordKind
+from trizone.dynamo.table import Index, Table, Throughput
+
+RESTORE: Final = "restore"
+"""The kind of a restore's job."""
+OWN: Final = "own"
+"""The id of the only `ArchiveRoot`."""
+
+
+class ArchiveRoot(msgspec.Struct, frozen=True):
+    """The cluster's folder. Its `name` is random, so a cluster that lost its catalog never prunes its former one."""
+
+    name: str
+    location: str = ""
+    """The setting `archive` when the folder's marker was written."""
+    claims: int = 0
+
+
+class ArchivedPeriod(msgspec.Struct, frozen=True):
+    """A period of a table in the archive."""
+
+    root: str
+    table: int
+    period: Period
+
+    @classmethod
+    def at(cls, root: str, table: int, time: int) -> ArchivedPeriod:
+        """One moment."""
+        return cls(root, table, Period(time, time))
+
+
+class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A backup. Auto-admin sets `source` and the counts, and `available` once the archive holds that time."""
+
+    name: str
+    table: Table
+    created: float
+    source: ArchivedPeriod | None = None
+    items: int = 0
+    size: int = 0
+    available: bool = False
+    expires: float = 0.0
+    """Set for a system backup."""
+    deleted_by: int = 0
+    """The operation id of the one DeleteBackup that succeeds."""
+
+
+class ReadingJob(msgspec.Struct, frozen=True):
+    """The member of any job's details that keeps a period in the archive while the job runs."""
+
+    archived: ArchivedPeriod | None = None
+
+
+class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The details of a restore's job. `summary` is its RestoreSummary in the API."""
+
+    archived: ArchivedPeriod
+    definition: Table
+    summary: dict[str, str | float | bool] = {}
+
+
+ROOTS: Final = RecordKind("archive", ArchiveRoot)
+BACKUPS: Final = RecordKind("backup", Backup)
+
+
+def backup_id(table_name: str, created: float, random: bytes) -> str:
+    """The id of a backup's record, which is also the end of its ARN. `random` has four bytes."""
+    return f"{table_name}/backup/{round(created * 1000):014d}-{random.hex()}"
+
+
+def restore_job_id(table_id: str) -> str:
+    """The id of the job that fills the table with this UUID."""
+    return f"{RESTORE}-{table_id.replace('-', '')[:20]}"
+
+
+def restored_table(table: Table, name: str, table_id: str, now: float) -> Table:
+    """A new table with the settings that DynamoDB restores: keys, indexes, billing and encryption."""
+    return Table(
+        id=0,
+        name=name,
+        schema_version=1,
+        attribute_types=table.attribute_types,
+        keys=table.keys,
+        created=now,
+        table_id=table_id,
+        billing=table.billing,
+        on_demand_since=now if table.billing == "PAY_PER_REQUEST" else 0.0,
+        throughput=Throughput(table.throughput.read, table.throughput.write),
+        on_demand_read=table.on_demand_read,
+        on_demand_write=table.on_demand_write,
+        local_indexes=table.local_indexes,
+        global_indexes=tuple(_restored_index(each) for each in table.global_indexes if each.status != "DELETING"),
+        sse_key=table.sse_key,
+    )
+
+
+def _restored_index(index: Index) -> Index:
+    units = Throughput(index.throughput.read, index.throughput.write)
+    return replace(index, table=0, status="CREATING", backfilling=False, throughput=units, warm_read=0, warm_write=0)
+
+
+def recorded_table(table: Table) -> Table:
+    """The settings that a backup records."""
+    restored = restored_table(table, table.name, table.table_id, table.created)
+    return replace(restored, id=table.id, streams=table.streams[-1:], ttl_attribute=table.ttl_attribute)

@@ -1,0 +1,79 @@
+"""Backups as the API describes them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.cluster.archive.records import Backup
+from trizone.dynamo.table import Index, Table
+from trizone.router.tables import description_parts as parts
+from trizone.router.tables.index_description import Counts, index_members
+
+
+def backup_type(backup: Backup) -> str:
+    """The BackupType."""
+    return "SYSTEM" if backup.expires else "USER"
+
+
+def backup_details(arn: str, backup: Backup, status: str = "") -> dict[str, Any]:
+    """The BackupDetails. `status` overrides the backup's own."""
+    return {
+        "BackupArn": arn,
+        "BackupName": backup.name,
+        "BackupSizeBytes": backup.size,
+        "BackupStatus": status or ("AVAILABLE" if backup.available else "CREATING"),
+        "BackupType": backup_type(backup),
+        "BackupCreationDateTime": backup.created,
+        **({"BackupExpiryDateTime": round(backup.expires, 3)} if backup.expires else {}),
+    }
+
+
+def backup_summary(arn: str, backup: Backup) -> dict[str, Any]:
+    """An entry of ListBackups."""
+    return _table_names(arn, backup.table) | backup_details(arn, backup)
+
+
+def describe_backup(arn: str, backup: Backup, status: str = "") -> dict[str, Any]:
+    """The response of DescribeBackup and DeleteBackup."""
+    table = backup.table
+    source = {
+        "TableSizeBytes": backup.size,
+        "ItemCount": backup.items,
+        "KeySchema": parts.key_schema(table.keys),
+        "TableCreationDateTime": round(table.created, 3),
+        "BillingMode": table.billing,
+    }
+    return {
+        "BackupDescription": {
+            "BackupDetails": backup_details(arn, backup, status),
+            "SourceTableDetails": _table_names(arn, table) | source | _capacity(table, table),
+            "SourceTableFeatureDetails": {} if backup.expires else _features(table),
+        }
+    }
+
+
+def _table_names(arn: str, table: Table) -> dict[str, Any]:
+    return {"TableName": table.name, "TableId": table.table_id, "TableArn": arn.rsplit("/", 2)[0]}
+
+
+def _capacity(table: Table, owner: Table | Index) -> dict[str, Any]:
+    units = {"ReadCapacityUnits": owner.throughput.read, "WriteCapacityUnits": owner.throughput.write}
+    maxima = parts.on_demand_throughput(owner.on_demand_read, owner.on_demand_write)
+    return {"ProvisionedThroughput": units} | (maxima if table.billing == "PAY_PER_REQUEST" else {})
+
+
+def _index(index: Index) -> dict[str, Any]:
+    members = index_members(index, "", Counts())
+    return {member: members[member] for member in ("IndexName", "KeySchema", "Projection")}
+
+
+def _features(table: Table) -> dict[str, Any]:
+    expiry = table.ttl_attribute
+    features = {
+        "LocalSecondaryIndexes": [_index(index) for index in table.local_indexes],
+        "GlobalSecondaryIndexes": [_index(index) | _capacity(table, index) for index in table.global_indexes],
+        "StreamDescription": table.stream and {"StreamEnabled": True, "StreamViewType": table.stream.view},
+        "TimeToLiveDescription": expiry and {"TimeToLiveStatus": "ENABLED", "AttributeName": expiry},
+        "SSEDescription": table.sse_key and {"Status": "ENABLED", "SSEType": "KMS", "KMSMasterKeyArn": table.sse_key},
+    }
+    return {member: value for member, value in features.items() if value}

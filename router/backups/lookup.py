@@ -1,0 +1,59 @@
+"""Backups by ARN. The texts are DynamoDB's, as AWS's controller for Kubernetes has measured them."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trizone.cluster.archive.records import BACKUPS, RESTORE, Backup, Restore
+from trizone.cluster.jobs import JOBS
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.context import RequestContext
+from trizone.router.tables.table_description import table_arn
+
+BACKUP_ARN: Final = re.compile(
+    r"arn:aws:dynamodb:(?P<region>[^:]+):(?P<account>[0-9]{12}):table/"
+    r"(?P<id>(?P<table>[a-zA-Z0-9_.-]{3,255})/backup/[0-9]{14}-[0-9a-z]{8})"
+)
+_ARN_SHAPE: Final = re.compile(r"arn(:[^:]*){4}:table/[^/]+/backup/.+")
+
+
+def backup_arn(backup_id: str, context: RequestContext) -> str:
+    """The ARN of the backup with this record id."""
+    return table_arn(context.region, context.account_id, backup_id)
+
+
+def backup_not_found(arn: str) -> ApiError:
+    """For a valid ARN."""
+    return ApiError("BackupNotFoundException", f"Backup not found: {arn}")
+
+
+async def find_backup(arn: str, context: RequestContext) -> tuple[str, Backup]:
+    """The record's id and value. Only the exact ARN finds it, so policies need no other spelling. Raises ApiError."""
+    parts = BACKUP_ARN.fullmatch(arn)
+    if parts is None:
+        has_shape = _ARN_SHAPE.fullmatch(arn)
+        raise validation("Invalid Request: BackupArn is not valid" if has_shape else "Invalid Backup ARN")
+    if parts["account"] != context.account_id:
+        raise ApiError("AccessDeniedException", "Access is denied")
+    await context.catalog.refresh()
+    backup = BACKUPS.get(context.catalog.topology.records, parts["id"])
+    if backup is None or parts["region"] != context.region:
+        raise backup_not_found(arn)
+    return parts["id"], backup
+
+
+def running_restores(context: RequestContext) -> list[Restore]:
+    """The restores whose tables are not ACTIVE yet."""
+    topology = context.catalog.topology
+    return [
+        job.details(Restore)
+        for job in JOBS.all(topology.records).values()
+        if job.running and job.kind == RESTORE
+        if not job.table or ((table := topology.table(job.table)) is not None and table.loading)
+    ]
+
+
+def is_being_restored(arn: str, context: RequestContext) -> bool:
+    """Whether a restore reads this backup."""
+    return any(restore.summary.get("SourceBackupArn") == arn for restore in running_restores(context))

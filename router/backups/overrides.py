@@ -1,0 +1,128 @@
+"""Applies the overrides of a restore request. Every function raises ValidationException with DynamoDB's text."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.table import Index, Table, Throughput
+from trizone.router.tables import table_checks as checks
+from trizone.router.tables.encryption import key_of
+from trizone.router.tables.index_checks import GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX
+from trizone.router.tables.index_definitions import index_of
+
+_Owner = TypeVar("_Owner", Table, Index)
+
+
+class _Billing(NamedTuple):
+    provisioned: bool
+    overridden: bool
+
+
+def with_overrides(table: Table, body: Mapping[str, Any], region: str, account_id: str) -> Table:
+    """The restored table as the request wants it. Unused attribute definitions are dropped."""
+    if body.get("VectorIndexOverride"):
+        checks.refuse(dict(body), ("VectorIndexOverride",))
+    mode = body.get("BillingModeOverride", table.billing)
+    billing = _Billing(mode == "PROVISIONED", "BillingModeOverride" in body)
+    units, maxima = body.get("ProvisionedThroughputOverride"), body.get("OnDemandThroughputOverride")
+    table = replace(_with_capacity(table, billing, units, maxima), billing=mode)
+    local = table.local_indexes
+    if "LocalSecondaryIndexOverride" in body:
+        local = tuple(_matched(element, local) for element in body["LocalSecondaryIndexOverride"])
+    global_ = _global_indexes(table.global_indexes, billing, body.get("GlobalSecondaryIndexOverride"))
+    _check_indexes(local, global_)
+    used = {*table.keys.attributes, *(name for index in (*local, *global_) for name in index.keys.attributes)}
+    encryption = body.get("SSESpecificationOverride")
+    return replace(
+        table,
+        local_indexes=local,
+        global_indexes=global_,
+        attribute_types={name: kind for name, kind in table.attribute_types.items() if name in used},
+        on_demand_since=0.0 if billing.provisioned else table.created,
+        sse_key=table.sse_key if encryption is None else key_of(encryption, region, account_id),
+    )
+
+
+def _global_indexes(
+    recorded: Sequence[Index], billing: _Billing, wanted: Sequence[dict[str, Any]] | None
+) -> tuple[Index, ...]:
+    if wanted is None:
+        return tuple(_with_capacity(index, billing._replace(overridden=False), None, None) for index in recorded)
+    return tuple(
+        _with_capacity(
+            _matched(element, recorded),
+            billing,
+            element.get("ProvisionedThroughput"),
+            element.get("OnDemandThroughput"),
+        )
+        for element in wanted
+    )
+
+
+def _matched(element: dict[str, Any], recorded: Sequence[Index]) -> Index:
+    """The recorded index with the same keys and projection, under the requested name."""
+    name = element["IndexName"]
+    shape = _shape(index_of(element)) if "ProjectionType" in element["Projection"] else None
+    for index in sorted(recorded, key=lambda each: each.name != name):
+        if _shape(index) == shape:
+            return replace(index, name=name)
+    raise _invalid(
+        f"Index {name} does not match a secondary index that existed in the source table and cannot be created "
+        "during the restore operation"
+    )
+
+
+def _shape(index: Index) -> object:
+    return index.keys, index.projection, set(index.non_key_attributes)
+
+
+def _check_indexes(local: Sequence[Index], global_: Sequence[Index]) -> None:
+    if len(local) > LOCAL_INDEXES_MAX or len(global_) > GLOBAL_INDEXES_MAX:
+        raise _invalid(f"A table has at most {LOCAL_INDEXES_MAX} local and {GLOBAL_INDEXES_MAX} global indexes")
+    names = [index.name for index in (*local, *global_)]
+    for name in names:
+        if names.count(name) > 1:
+            raise validation(f"{checks.INVALID}Duplicate index name: {name}")
+
+
+def _with_capacity(
+    owner: _Owner, billing: _Billing, units: dict[str, int] | None, maxima: dict[str, int] | None
+) -> _Owner:
+    where, maxima = f" for index {owner.name}" if isinstance(owner, Index) else "", maxima or {}
+    _check_maxima(maxima, billing, where, has_units=bool(units))
+    if not billing.provisioned:
+        if units:
+            reason = "if BillingMode is overridden to PAY_PER_REQUEST"
+            reason = reason if billing.overridden else "unless BillingMode is PROVISIONED"
+            raise _invalid(f"Cannot override ProvisionedThroughput {reason}{where}")
+        read = maxima.get("MaxReadRequestUnits", owner.on_demand_read)
+        write = maxima.get("MaxWriteRequestUnits", owner.on_demand_write)
+        return replace(owner, throughput=Throughput(), on_demand_read=read, on_demand_write=write)
+    if not units and billing.overridden:
+        raise _invalid(f"Must override ProvisionedThroughput if BillingMode is overridden to PROVISIONED{where}")
+    if not units and not owner.throughput.read:
+        raise _invalid(f"Must specify provisioned throughput{where}")
+    checks.check_throughput_bounds(units)
+    throughput = Throughput(units["ReadCapacityUnits"], units["WriteCapacityUnits"]) if units else owner.throughput
+    return replace(owner, throughput=throughput, on_demand_read=-1, on_demand_write=-1)
+
+
+def _check_maxima(maxima: Mapping[str, int], billing: _Billing, where: str, *, has_units: bool) -> None:
+    for member in ("MaxReadRequestUnits", "MaxWriteRequestUnits"):
+        if member in maxima and billing.provisioned:
+            reason = "when BillingMode is PROVISIONED"
+            if billing.overridden:
+                reason = "unless BillingModeOverride is PAY_PER_REQUEST"
+            elif has_units:
+                reason = "when ProvisionedThroughputOverride is present"
+            raise _invalid(f"Cannot override {member} for OnDemandThroughput {reason}{where}")
+        if maxima.get(member, 1) < 1 and maxima[member] != -1:
+            raise _invalid(f"Requested {member} for OnDemandThroughput is outside of valid range")
+
+
+def _invalid(text: str) -> ApiError:
+    return validation(f"Invalid Request: {text}")

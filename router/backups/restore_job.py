@@ -1,0 +1,94 @@
+"""The job that fills a new table from the archive. It writes each item once, in key order."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.history import items_at
+from trizone.cluster.archive.records import RESTORE, Restore
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.topology import Partition
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.keys import next_key
+from trizone.dynamo.table import Table
+from trizone.router.backups.sources import folder_of
+from trizone.router.jobs.bulk_writes import BulkWrite, write_all
+from trizone.router.jobs.new_table import create_table, open_table
+from trizone.router.jobs.run import JobContext, JobRun
+from trizone.router.jobs.table_scan import fraction_at
+from trizone.router.jobs.tasks import read_ahead
+
+RESTORE_MIN_S = 1.0
+"""Clients expect a restore to be in progress right after the call."""
+INDEX_WAIT_MS: Final = 200
+_WHILE_LOADING: Final = {"streams": (), "ttl_attribute": "", "recovery_days": 0, "deletion_protection": False}
+"""The settings that take effect only once the table is full. Only a cluster restore has them."""
+
+
+def while_loading(definition: Table) -> Table:
+    """The table as the restore creates it."""
+    return replace(definition, loading=RESTORE, **_WHILE_LOADING)
+
+
+async def run_restore(run: JobRun) -> None:
+    """Create the table, fill it from the checkpoint on, and open it."""
+    context, restore = run.context, run.job.details(Restore)
+    if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, while_loading(restore.definition))).loading:
+        earliest_end = context.clock.boottime() + RESTORE_MIN_S
+        await _fill(run, table, restore)
+        await _await_indexes(context, context.table(run.job.table))
+        await asyncio.sleep(earliest_end - context.clock.boottime())
+        run.advance(1000, 1000, ALL_KEYS.high)
+        await run.save()
+    await open_table(run, **{name: getattr(restore.definition, name) for name in _WHILE_LOADING})
+
+
+async def _fill(run: JobRun, table: Table, restore: Restore) -> None:
+    """Another cluster does not know that its folder is read, and may merge objects. Its new manifest names them."""
+    missing = ""
+    while True:
+        try:
+            return await _write_items(run, table, restore)
+        except ArchiveDamagedError as error:
+            if error.name == missing:
+                raise
+            missing = error.name
+
+
+async def _write_items(run: JobRun, table: Table, restore: Restore) -> None:
+    source, keys = restore.archived, KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
+    async with read_ahead(items_at(folder_of(run.context, source), source.period.last, keys)) as pages:
+        async for page in pages:
+            rejected = await write_all(run.context, table, [BulkWrite(key, body, size) for key, size, body in page])
+            if rejected:
+                raise next(iter(rejected.values()))
+            run.advance(round(1000 * fraction_at(page[-1].key)), 1000, next_key(page[-1].key))
+
+
+async def _await_indexes(context: JobContext, table: Table) -> None:
+    async def wait(partition: Partition) -> None:
+        for index in table.global_indexes:
+            wanted = storage_pb2.IndexWait(index_table=index.table, wait_ms=INDEX_WAIT_MS)
+            while True:
+                call = Call.to(partition, table, storage_pb2.Statistics(index_wait=wanted))
+                wanted.position = (await context.executor.call(call)).statistics.index_lacks
+                if not wanted.position:
+                    break
+                await asyncio.sleep(INDEX_WAIT_MS / 1000)
+
+    await fan_out(context.executor, table.id, wait)
+
+
+async def drop_partial_table(run: JobRun) -> None:
+    """A failed restore leaves no table that could be mistaken for a complete one."""
+    catalog, definition = run.context.catalog, run.job.details(Restore).definition
+    await catalog.refresh()
+    table = catalog.topology.table_named(definition.name)
+    if table is not None and table.loading and table.table_id == definition.table_id:
+        await catalog.delete_table(table.name, catalog.topology.tables[table.id].version)

@@ -1,0 +1,98 @@
+"""Starts a restore, for both of its operations."""
+
+from __future__ import annotations
+
+import uuid
+from typing import Any, Final
+
+import orjson
+
+from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore, restore_job_id, restored_table
+from trizone.cluster.jobs import JOBS, Job
+from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.dynamo.table import Table
+from trizone.router.backups.lookup import is_being_restored, running_restores
+from trizone.router.backups.overrides import with_overrides
+from trizone.router.backups.restore_job import while_loading
+from trizone.router.context import RequestContext
+from trizone.router.tables.table_description import describe_created, table_arn
+
+RESTORES_MAX: Final = 50
+
+
+async def start_restore(
+    body: dict[str, Any],
+    table: Table,
+    source: ArchivedPeriod,
+    time: float,
+    context: RequestContext,
+    backup_arn: str = "",
+) -> bytes:
+    """Create the job and its table, and return the response. An SDK's retry finds the same job. Raises ApiError."""
+    if context.storage is None or context.storage.archive is None:
+        raise validation("This router has no archive: give it the setting archive")
+    name, now, catalog = body["TargetTableName"], context.clock.wall(), context.catalog
+    table_id = str(uuid.UUID(int=context.operation_id(0) << 64 | context.operation_id(1), version=4))
+    definition = with_overrides(restored_table(table, name, table_id, now), body, context.region, context.account_id)
+    summary: dict[str, str | float | bool] = {
+        **({"SourceBackupArn": backup_arn} if backup_arn else {}),
+        "SourceTableArn": table_arn(context.region, context.account_id, table.name),
+        "RestoreDateTime": time,
+        "RestoreInProgress": True,
+    }
+    await catalog.refresh()
+    job = JOBS.get(catalog.topology.records, restore_job_id(table_id))
+    if job is None:
+        _check_free(name, backup_arn, context)
+        new = Job(RESTORE, 0, name, now).with_details(Restore(source, definition, summary))
+        job = await catalog.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
+    restore = job.details(Restore)
+    if job.running and not job.table:
+        await _create_table(restore, context)
+    elif not job.table:
+        raise _exists(name)
+    return orjson.dumps({"TableDescription": _description(restore, context)})
+
+
+def restore_summary(table: Table, context: RequestContext) -> dict[str, Any]:
+    """The member of DescribeTable for a table that is being restored."""
+    job = JOBS.get(context.catalog.topology.records, restore_job_id(table.table_id)) if table.loading else None
+    return {} if job is None else {"RestoreSummary": job.details(Restore).summary}
+
+
+async def _create_table(restore: Restore, context: RequestContext) -> None:
+    """The job would create it too, but may wait for its turn."""
+    try:
+        await context.catalog.create_table(while_loading(restore.definition))
+    except ApiError as error:
+        if error.type == "ResourceInUseException":
+            raise _exists(restore.definition.name) from None
+        raise
+
+
+def _check_free(name: str, backup_arn: str, context: RequestContext) -> None:
+    running = running_restores(context)
+    for other in running:
+        if other.definition.name == name:
+            same = f"Table: {name} is already being restored from backup: {backup_arn}"
+            used = f"Attempt to change a resource which is still in use: Table: {name} is being used."
+            raise ApiError("TableInUseException", same if other.summary.get("SourceBackupArn") == backup_arn else used)
+    if context.catalog.topology.table_named(name) is not None:
+        raise _exists(name)
+    if is_being_restored(backup_arn, context):
+        raise ApiError("BackupInUseException", f"Backup is being used to restore another table: {backup_arn}")
+    if len(running) >= RESTORES_MAX:
+        raise limit_exceeded(f"Only {RESTORES_MAX} restore operations can run at the same time")
+
+
+def _exists(name: str) -> ApiError:
+    return ApiError("TableAlreadyExistsException", f"Table already exists: {name}")
+
+
+def _description(restore: Restore, context: RequestContext) -> dict[str, Any]:
+    """DynamoDB leaves out a few of the members that CreateTable's response has."""
+    shown = describe_created(restore.definition, context.region, context.account_id, context.clock.wall())
+    del shown["DeletionProtectionEnabled"]
+    for index in shown.get("GlobalSecondaryIndexes", ()):
+        del index["IndexStatus"], index["ProvisionedThroughput"]["NumberOfDecreasesToday"]
+    return shown | {"RestoreSummary": restore.summary}

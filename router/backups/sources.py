@@ -1,0 +1,67 @@
+"""The archive as the source of an export."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+import orjson
+
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.history import NetChange, changes_in, items_at
+from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.condition import holds
+from trizone.dynamo.expressions.projection import project
+from trizone.dynamo.keys import next_key
+from trizone.dynamo.values import dump, load
+from trizone.router.formats.export_lines import ItemChange
+from trizone.router.jobs.run import JobContext, JobFailedError
+from trizone.router.jobs.table_scan import RecordPage, fraction_at
+
+
+def folder_of(context: JobContext, source: ArchivedPeriod) -> TableFolder:
+    """Raises JobFailedError on a router without an archive."""
+    if context.storage.archive is None:
+        raise JobFailedError("NotArchived", "A router has no archive: give all routers the setting archive")
+    return TableFolder(context.storage.archive, source.root, source.table)
+
+
+class ArchivedRecords:
+    """Two `RecordSource`s. `selection` may have a key range, a filter and a projection."""
+
+    def __init__(self, context: JobContext, source: ArchivedPeriod, selection: storage_pb2.Query) -> None:
+        self._folder = folder_of(context, source)
+        self._period = source.period
+        self._selection = selection
+        self._filter = tree.decode_condition(selection.filter) if selection.filter else None
+        self._paths = tree.decode_projection(selection.projection) if selection.projection else None
+        self._values = orjson.loads(selection.values or b"[]")
+
+    async def items(self, position: bytes) -> AsyncIterator[RecordPage]:
+        """The items at the end of the period."""
+        async for page in items_at(self._folder, self._period.last, self._keys(position)):
+            records = [self._projected(item.body) for item in page if self._passes(item.body)]
+            yield RecordPage(records, sum(item.size for item in page), next_key(key := page[-1].key), fraction_at(key))
+
+    async def changes(self, key_names: Sequence[str], view: str, position: bytes) -> AsyncIterator[RecordPage]:
+        """The period's net changes. The filter sees an item's last image."""
+        async for page in changes_in(self._folder, self._period, self._keys(position)):
+            records = [self._change(each, key_names, view) for each in page if self._passes(each.new or each.old)]
+            yield RecordPage(records, sum(each.size for each in page), next_key(key := page[-1].key), fraction_at(key))
+
+    def _change(self, change: NetChange, key_names: Sequence[str], view: str) -> ItemChange:
+        item, old = load(change.new or change.old), b"" if view == "NEW_IMAGE" else change.old
+        keys = dump({name: item[name] for name in sorted(key_names)})
+        # The archive rounds times up, and the end of an export's period is exclusive.
+        return ItemChange((change.time - 1) * 1000, keys, self._projected(old), self._projected(change.new))
+
+    def _keys(self, position: bytes) -> KeyRange:
+        return KeyRange(position or self._selection.start or ALL_KEYS.low, self._selection.end or ALL_KEYS.high)
+
+    def _passes(self, body: bytes) -> bool:
+        return self._filter is None or holds(self._filter, load(body), self._values)
+
+    def _projected(self, body: bytes) -> bytes:
+        return dump(project(self._paths, load(body))) if body and self._paths is not None else body

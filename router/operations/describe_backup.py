@@ -1,0 +1,22 @@
+"""DescribeBackup."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.router.backups.descriptions import describe_backup
+from trizone.router.backups.lookup import find_backup
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Show the backup's record."""
+
+    async def run() -> bytes:
+        _, backup = await find_backup(body["BackupArn"], context)
+        return orjson.dumps(describe_backup(body["BackupArn"], backup))
+
+    return Work(run)

@@ -1,0 +1,54 @@
+"""RestoreTableToPointInTime."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.dynamo.errors import validation
+from trizone.router.backups.restores import start_restore
+from trizone.router.backups.times import restore_source
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.tables.continuous_backups import find_backup_source
+from trizone.router.tables.table_checks import INVALID
+from trizone.router.tables.table_lookup import TABLE_ARN
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Start a restore with the source table's current settings."""
+    name, time = _source_name(body, context), body.get("RestoreDateTime")
+
+    async def run() -> bytes:
+        await context.catalog.refresh()
+        table = await find_backup_source(name, context)
+        _check_time_members(body)
+        source = await restore_source(table, time, context)
+        return await start_restore(body, table, source, time or source.period.last / 1000, context)
+
+    return Work(run)
+
+
+def _source_name(body: dict[str, Any], context: RequestContext) -> str:
+    if ("SourceTableArn" in body) == ("SourceTableName" in body):
+        raise validation("Invalid Request: Must provide exactly one of: sourceTableArn, sourceTableName")
+    if "SourceTableName" in body:
+        return str(body["SourceTableName"])
+    arn = TABLE_ARN.fullmatch(body["SourceTableArn"])
+    if arn is None:
+        raise validation(f"{INVALID}sourceTableArn is not a valid ARN")
+    if arn[2] != context.account_id:
+        raise validation("This action is only supported by accounts that match the resource owner\u2019s account.")
+    return arn[0]
+
+
+def _check_time_members(body: dict[str, Any]) -> None:
+    has_time, wants_latest = "RestoreDateTime" in body, body.get("UseLatestRestorableTime")
+    if has_time and wants_latest:
+        raise validation(
+            "Invalid Request: Both RestoreDateTime and UseLatestRestorableTime cannot be set for point-in-time restore "
+            "request. Please specify either RestoreDateTime time or UseLatestRestorableTime"
+        )
+    if not has_time and not wants_latest:
+        raise validation(
+            "Invalid Request: Either one of RestoreDateTime or UseLatestRestorableTime must be specified, but not both"
+        )

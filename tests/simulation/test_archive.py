@@ -1,0 +1,260 @@
+"""The archive over days and through outages, in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.simulation.checkers.restores import recovery_request, table_request
+from tests.simulation.client import SimulatedClient
+from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.faults.splits import order_split
+from tests.simulation.noticed import noticed_errors
+from tests.simulation.scenarios.scenario import started
+from tests.simulation.shape import Shape
+from tests.simulation.simulated_machine import SimulatedClock
+from tests.simulation.virtual_loop import run_virtual
+from trizone.cluster.jobs import JOBS
+from trizone.cluster.objects.memory import MemoryObjectStore
+from trizone.storagenode.storage import layout
+
+TABLE = "orders"
+DAY_S = 86_400
+
+
+@pytest.fixture(autouse=True)
+def _short_waits(monkeypatch):
+    monkeypatch.setattr("trizone.storagenode.followers.reader_loop.TICK_SECONDS", 1.0)
+    monkeypatch.setattr("trizone.storagenode.followers.archive_feed.STALLED_S", 2.0)
+    monkeypatch.setattr("trizone.autoadmin.archive.upkeep.SWEEP_S", 1.0)
+    monkeypatch.setattr("tests.simulation.client.PATIENCE", (20, 20))
+
+
+class World:
+    """A cluster with one table, whose machines share one clock."""
+
+    def __init__(self, auto_admins):
+        settings = {**Shape().settings, "archive_backlog_bytes": 20_000, "log_keep_seconds": 1.0}
+        self.cluster = SimulatedCluster(1, None, routers=1, shape=Shape(auto_admins=auto_admins, settings=settings))
+        self.client = SimulatedClient(self.cluster, "client")
+        self.store = self.cluster.storage.archive
+        self.clock = SimulatedClock()
+        for member in self.cluster.members:
+            member.clock = self.clock
+
+    @property
+    def admin(self):
+        return self.cluster.auto_admin.service
+
+    def objects(self):
+        return {key for key in self.store.objects if "/data/" in key}
+
+    def change_rows(self):
+        stores = [hosted.store for node in self.cluster.nodes for hosted in node.hosted_all()]
+        return sum(len(list(store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE)))) for store in stores)
+
+    async def until(self, condition):
+        assert await self.cluster.until(condition, 30, step=0.1)
+
+    async def call(self, operation, **body):
+        reply = await self.client.call(operation, body)
+        return reply.error or next(iter(reply.body.values()), None)
+
+    async def put(self, keys, size=1):
+        for key in keys:
+            async with asyncio.timeout(0.5):
+                assert not await self.call("PutItem", TableName=TABLE, Item={"id": {"S": key}, "x": {"S": "x" * size}})
+
+    async def recover(self, enabled=True, **more):
+        shown = await self.call("UpdateContinuousBackups", **recovery_request(TABLE, enabled, **more))
+        return shown["PointInTimeRecoveryDescription"]
+
+    async def back_up(self):
+        return (await self.call("CreateBackup", TableName=TABLE, BackupName="mine"))["BackupArn"]
+
+    async def moment(self):
+        return (await self.recover())["LatestRestorableDateTime"]
+
+    async def restored(self, source):
+        """The keys at a time or in a backup, or the error's type."""
+        if isinstance(source, str):
+            shown = await self.call("RestoreTableFromBackup", BackupArn=source, TargetTableName="copy")
+        else:
+            members = {"SourceTableName": TABLE, "RestoreDateTime": source, "TargetTableName": "copy"}
+            shown = await self.call("RestoreTableToPointInTime", **members)
+        if isinstance(shown, str):
+            return shown
+        await self.until(lambda: not any(job.running for job in JOBS.all(self.admin.topology.records).values()))
+        reply = await self.client.call("Scan", {"TableName": "copy", "ConsistentRead": True})
+        await self.call("DeleteTable", TableName="copy")
+        return reply.error or "".join(sorted(item["id"]["S"] for item in reply.body["Items"]))
+
+    async def split(self):
+        partition = self.admin.topology.partitions_of(self.admin.topology.table_named(TABLE).id)[0]
+        await order_split(self.cluster, f"split-{partition.id}", partition.table, partition.id, b"")
+        await self.until(lambda: self.admin.topology.partition(partition.id).children)
+        return partition
+
+
+def run(story, auto_admins=1):
+    async def whole():
+        world = World(auto_admins)
+        try:
+            await started(world.cluster)
+            await world.call("CreateTable", **table_request(TABLE))
+            await story(world)
+        finally:
+            await world.cluster.close()
+        assert world.cluster.failures == []
+
+    with noticed_errors() as errors:
+        run_virtual(whole())
+    assert errors == []
+
+
+def test_an_outage_with_two_splits_delays_no_write_and_loses_nothing():
+    async def story(world):
+        await world.recover()
+        world.store.available = False
+        for keys in ("abcd", "efgh"):
+            await world.put(keys)
+            parent = await world.split()
+        during = world.clock.wall()
+        await world.put("ijkl")
+        assert await world.call("DeleteTable", TableName=TABLE) == "ResourceInUseException"
+        assert "Unavailable" in await world.call("CreateBackup", TableName=TABLE, BackupName="never")
+        status = world.admin.archive.status()
+        assert (status.lag_seconds > 5, "does not answer" in status.problems[-1]) == (True, True)
+        world.store.available = True
+        assert await world.restored(during) == "abcdefgh"
+        assert await world.call("ListBackups") == []
+        await world.until(
+            lambda: not world.change_rows() and not world.admin.topology.sealed_partitions_of(parent.table)
+        )
+
+    run(story)
+
+
+def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
+    async def story(world):
+        await world.put("a")
+        before, backup = await world.moment(), await world.back_up()
+        world.store.available = False
+        await world.put("bcdefgh")
+        await world.split()
+        small = world.change_rows()
+        await world.put("bcdefgh", size=21_000)
+        await world.until(lambda: world.change_rows() <= small)
+        world.store.available = True
+        assert await world.restored(await world.moment()) == "abcdefgh"
+        assert await world.restored(before) == "InvalidRestoreTimeException"
+        assert await world.restored(backup) == "a"
+
+    run(story)
+
+
+def test_what_no_window_or_backup_needs_is_deleted():
+    async def story(world):
+        await world.put("a")
+        await world.recover(RecoveryPeriodInDays=2)
+        backup, times, counts = await world.back_up(), [], []
+        for key in "bcdefgh":
+            world.clock.skew += DAY_S
+            await world.put(key)
+            times.append(await world.moment())
+            await asyncio.sleep(1)
+            counts.append(len(world.objects()))
+        assert counts[0] < counts[-3] == counts[-1]
+        assert await world.restored(times[-2]) == "abcdefg"
+        assert (await world.recover(RecoveryPeriodInDays=35))["EarliestRestorableDateTime"] > times[-4]
+        await world.call("DeleteTable", TableName=TABLE)
+        assert await world.restored(backup) == "a"
+        await world.call("DeleteBackup", BackupArn=backup)
+        world.clock.skew += 34 * DAY_S
+        (last,) = await world.call("ListBackups", BackupType="ALL")
+        assert await world.restored(last["BackupArn"]) == "abcdefgh"
+        world.clock.skew += DAY_S
+        await world.until(lambda: not any("/data/" in key or "/manifests/" in key for key in world.store.objects))
+
+    run(story)
+
+
+def test_an_idle_table_writes_nothing_and_a_finished_backup_keeps_no_changes():
+    async def story(world):
+        before = await world.moment()
+        await asyncio.sleep(2)
+        objects = dict(world.store.objects)
+        await asyncio.sleep(4)
+        assert world.store.objects == objects
+        await world.recover(enabled=False)
+        assert (await world.recover())["EarliestRestorableDateTime"] > before
+        await world.recover(enabled=False)
+        await world.back_up()
+        await world.until(lambda: not world.admin.topology.table_named(TABLE).archived)
+        await world.put("abcdef")
+        await world.until(lambda: not world.change_rows())
+
+    run(story)
+
+
+def test_the_scrub_finds_damage_and_a_new_snapshot_makes_the_present_restorable():
+    async def story(world):
+        await world.put("abc")
+        before = await world.moment()
+        await asyncio.sleep(1)
+        key = min(world.objects())
+        world.store.objects[key] = b"?" + world.store.objects[key][1:]
+        assert await world.restored(before) == "ResourceNotFoundException"
+        (job,) = JOBS.all(world.admin.topology.records).values()
+        assert job.note.startswith("ArchiveDamaged")
+        world.clock.skew += 8 * DAY_S
+        await world.until(lambda: world.admin.archive.status().damaged == 1)
+        assert await world.restored(await world.moment()) == "abc"
+
+    run(story)
+
+
+def test_a_new_leader_does_not_take_an_empty_mount_point_for_the_archive():
+    async def story(world):
+        await world.put("a")
+        before = await world.moment()
+        mounted, world.store.objects = world.store.objects, {}
+        await world.cluster.auto_admin.crash()
+        await world.put("b")
+        await world.until(lambda: world.cluster.auto_admin.up and "marker" in str(world.admin.archive.status()))
+        world.store.objects = mounted
+        assert [await world.restored(before), await world.restored(await world.moment())] == ["a", "ab"]
+
+    run(story, auto_admins=3)
+
+
+def test_a_router_with_another_folder_shows_in_the_status():
+    async def story(world):
+        router = world.cluster.routers[0]
+        for store, problems in ((MemoryObjectStore(), 1), (world.store, 0)):
+            await router.router.catalog.archive.probe(store, "router r", router.seeded())
+            assert (len(world.admin.archive.status().problems), store.objects) == (problems, {})
+
+    run(story)
+
+
+def test_a_table_and_its_backup_are_in_use_during_a_restore():
+    async def story(world):
+        backup = {"BackupArn": await world.back_up()}
+        target = {"TableName": "copy"}
+        await world.call("RestoreTableFromBackup", **backup, TargetTableName="copy")
+        assert (await world.call("DescribeTable", **target))["RestoreSummary"]["SourceBackupArn"] == backup["BackupArn"]
+        for operation, body, error in (
+            ("DeleteBackup", backup, "BackupInUse"),
+            ("RestoreTableFromBackup", {**backup, "TargetTableName": "other"}, "BackupInUse"),
+            ("RestoreTableFromBackup", {**backup, "TargetTableName": "copy"}, "TableInUse"),
+            ("CreateTable", table_request("copy"), "ResourceInUse"),
+            ("DeleteTable", target, "ResourceInUse"),
+            ("DescribeTimeToLive", target, "ResourceNotFound"),
+            ("Scan", target, "ResourceNotFound"),
+            ("CreateBackup", {**target, "BackupName": "early"}, "TableNotFound"),
+        ):
+            assert await world.call(operation, **body) == f"{error}Exception", operation
+
+    run(story)

@@ -1,0 +1,1 @@
+"""`trizone cluster backup` and `trizone cluster restore`."""
