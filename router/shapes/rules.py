@@ -92,3 +92,4 @@ PATTERNS: dict[str, str] = {
 # Operations on tables word a missing or short TableName differently from those on items.
 TABLE_OPERATIONS = frozenset({"CreateBackup", "CreateTable", "DeleteTable", "DescribeTable", "UpdateTable"})
 TABLE_NAME_LENGTH_MIN = 3
+OPTIONAL_TABLE = frozenset({"ListBackups", "ListContributorInsights"})

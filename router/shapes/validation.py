@@ -70,7 +70,7 @@ class OperationShape:
             if not holds or not TABLE_NAME_OR_ARN.fullmatch(body.get("TableName", "")):
                 raise item_request_error(self.operation, body, _gathered(self._shape, body))
             return
-        if self._names_table:
+        if self._names_table and ("TableName" in body or self.operation not in rules.OPTIONAL_TABLE):
             check_table_name(self.operation, body.get("TableName"))
         elif self.operation in BATCH_OPERATIONS:
             check_batch(self.operation, body.get("RequestItems"))

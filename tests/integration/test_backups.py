@@ -164,6 +164,11 @@ def test_a_bad_restore_is_refused(client, rich, request_, text):
     assert text in refusal(client.restore_table_from_backup, **request)
 
 
+def test_listings_need_no_table_name(client, rich):
+    assert rich in [each["BackupArn"] for each in client.list_backups()["BackupSummaries"]]
+    assert client.list_contributor_insights()["ContributorInsightsSummaries"] == []
+
+
 def test_backups_are_listed_in_order_and_one_delete_wins(client, table):
     arns = [back_up(client, table) for _ in range(3)]
     assert client.list_backups(TableName=table, Limit=2)["LastEvaluatedBackupArn"] == arns[1]
