@@ -5,6 +5,7 @@ Rules and texts: DDB-TABLE-018, 031, 044, 047, 082 and 442. All functions raise 
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -27,7 +28,7 @@ def key_of(specification: Mapping[str, Any] | None, region: str, account_id: str
         raise _invalid("SSEType AES256 is not supported")
     if key and kind is None:
         raise _invalid("SSEType KMS is required if KMSMasterKeyId is specified")
-    return _arn(key or AWS_KEY, region, account_id) if enabled else ""
+    return _resolved(_arn(key or AWS_KEY, region, account_id)) if enabled else ""
 
 
 def changed_key(
@@ -50,6 +51,13 @@ def _arn(key: str, region: str, account_id: str) -> str:
         return key
     kind = "" if key.startswith("alias/") else "key/"
     return f"arn:aws:kms:{region}:{account_id}:{kind}{key}"
+
+
+def _resolved(arn: str) -> str:
+    """Replace the alias of the AWS managed key with a key id, which is constant for a region and an account."""
+    if not arn.endswith(f":{AWS_KEY}"):
+        return arn
+    return f"{arn.removesuffix(AWS_KEY)}key/{uuid.uuid5(uuid.NAMESPACE_URL, arn)}"
 
 
 def _invalid(text: str) -> ApiError:

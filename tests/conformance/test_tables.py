@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -155,7 +156,7 @@ def test_encryption_with_a_key(client: Client) -> None:
     with made(client, SSESpecification={"Enabled": True, "SSEType": "KMS"}) as name:
         shown = describe(client, name)["SSEDescription"]
         assert (shown["Status"], shown["SSEType"]) == ("ENABLED", "KMS")
-        assert shown["KMSMasterKeyArn"].startswith("arn:aws:kms:us-east-1:")
+        assert re.fullmatch(r"arn:aws:kms:us-east-1:\d{12}:key/[0-9a-f-]{36}", shown["KMSMasterKeyArn"])
         client.update_table(TableName=name, SSESpecification={"Enabled": False})
         assert "SSEDescription" not in describe(client, name)
 

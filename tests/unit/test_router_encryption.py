@@ -12,7 +12,7 @@ from trizone.router.tables.encryption import changed_key, key_of
 
 KMS = "arn:aws:kms:us-east-1:000000000000:"
 OWN = f"{KMS}key/k-1"
-DEFAULT = f"{KMS}alias/aws/dynamodb"
+DEFAULT = key_of({"Enabled": True}, "us-east-1")
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,8 @@ DEFAULT = f"{KMS}alias/aws/dynamodb"
         (None, ""),
         ({}, ""),
         ({"Enabled": False}, ""),
-        ({"Enabled": True}, DEFAULT),
+        ({"SSEType": "KMS", "KMSMasterKeyId": "alias/aws/dynamodb"}, DEFAULT),
+        ({"SSEType": "KMS", "KMSMasterKeyId": f"{KMS}alias/aws/dynamodb"}, DEFAULT),
         ({"SSEType": "KMS"}, DEFAULT),
         ({"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": "k-1"}, OWN),
         ({"SSEType": "KMS", "KMSMasterKeyId": "alias/a"}, f"{KMS}alias/a"),
