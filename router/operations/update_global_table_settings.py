@@ -4,31 +4,32 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-import msgspec
 import orjson
 
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.table import Table, Throughput
-from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.context import RequestContext
+from trizone.router.operations.update_table import changed_table
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.global_tables import describe_settings, find_global_table, replication_group
-from trizone.router.tables.replicas import with_shared_changes
+from trizone.router.tables.index_updates import check_updates
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_checks import INVALID, refuse
-from trizone.router.tables.warm_throughput import with_warmth
+from trizone.router.tables.table_checks import INVALID, check_throughput_bounds, refuse
 
-NOT_SUPPORTED: Final = (
-    "GlobalTableProvisionedWriteCapacityAutoScalingSettingsUpdate",
-    "GlobalTableGlobalSecondaryIndexSettingsUpdate",
-)
+NOT_SUPPORTED: Final = ("GlobalTableProvisionedWriteCapacityAutoScalingSettingsUpdate",)
+NOT_SUPPORTED_FOR_INDEX: Final = ("ProvisionedWriteCapacityAutoScalingSettingsUpdate",)
 NOT_SUPPORTED_THERE: Final = (
     "ReplicaProvisionedReadCapacityUnits",
     "ReplicaProvisionedReadCapacityAutoScalingSettingsUpdate",
     "ReplicaGlobalSecondaryIndexSettingsUpdate",
     "ReplicaTableClass",
 )
-CHANGES: Final = ("GlobalTableBillingMode", "GlobalTableProvisionedWriteCapacityUnits", "ReplicaSettingsUpdate")
+CHANGES: Final = (
+    "GlobalTableBillingMode",
+    "GlobalTableProvisionedWriteCapacityUnits",
+    "GlobalTableGlobalSecondaryIndexSettingsUpdate",
+    "ReplicaSettingsUpdate",
+)
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -38,10 +39,9 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation(f"{INVALID}At least one setting of the global table must be specified")
 
     async def run() -> bytes:
-        now = context.clock.wall()
         changed = await change_table(
             lambda: find_global_table(name, context, for_settings=True),
-            lambda table: with_shared_changes(table, with_warmth(table, _changed(table, body, now)), now),
+            lambda table: changed_table(table, _as_update_table(table, body), context),
             context,
         )
         return orjson.dumps(describe_settings(changed))
@@ -49,7 +49,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     return Work(run)
 
 
-def _changed(table: Table, body: dict[str, Any], now: float) -> Table:
+def _as_update_table(table: Table, body: dict[str, Any]) -> dict[str, Any]:
+    """The UpdateTable request with the same effect. Raises ApiError."""
     refuse(body, NOT_SUPPORTED)
     members = {region for region, _ in replication_group(table)}
     for update in body.get("ReplicaSettingsUpdate") or []:
@@ -61,18 +62,35 @@ def _changed(table: Table, body: dict[str, Any], now: float) -> Table:
         refuse(update, NOT_SUPPORTED_THERE)
     billing = body.get("GlobalTableBillingMode", table.billing)
     units = body.get("GlobalTableProvisionedWriteCapacityUnits")
-    if billing == "PAY_PER_REQUEST":
-        if units:
-            raise validation(f"{INVALID}Write capacity units cannot be specified when BillingMode is PAY_PER_REQUEST")
-        if table.billing == billing:
-            return table
-        switches = switches_with(now, table.on_demand_switches)
-        return msgspec.structs.replace(
-            table, billing=billing, on_demand_since=now, on_demand_switches=switches, throughput=Throughput()
-        )
-    if table.billing != billing and not units:
-        raise validation(f"{INVALID}Write capacity units must be specified when BillingMode is PROVISIONED")
-    if not units or units == table.throughput.write:
-        return table
-    throughput = changed_throughput(table.throughput, table.throughput.read or units, units, now)
-    return msgspec.structs.replace(table, billing=billing, throughput=throughput)
+    indexes = _index_updates(table, body.get("GlobalTableGlobalSecondaryIndexSettingsUpdate") or [])
+    if billing == "PAY_PER_REQUEST" and (units or indexes):
+        raise validation(f"{INVALID}Write capacity units cannot be specified when BillingMode is PAY_PER_REQUEST")
+    request: dict[str, Any] = {"GlobalSecondaryIndexUpdates": indexes}
+    if billing != table.billing:
+        if billing == "PROVISIONED" and not units:
+            raise validation(f"{INVALID}Write capacity units must be specified when BillingMode is PROVISIONED")
+        request["BillingMode"] = billing
+    return request | _write_capacity(table.throughput, units)
+
+
+def _index_updates(table: Table, settings: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    check_updates([{"Update": setting} for setting in settings])
+    current = {index.name: index.throughput for index in table.global_indexes}
+    updates = []
+    for setting in settings:
+        name = setting["IndexName"]
+        if name not in current:
+            raise ApiError("IndexNotFoundException", f"Global table {table.name} has no global secondary index {name}")
+        refuse(setting, NOT_SUPPORTED_FOR_INDEX)
+        if capacity := _write_capacity(current[name], setting.get("ProvisionedWriteCapacityUnits")):
+            updates.append({"Update": {"IndexName": name, **capacity}})
+    return updates
+
+
+def _write_capacity(current: Throughput, units: int | None) -> dict[str, Any]:
+    """The ProvisionedThroughput member, if the units change. After on-demand billing, reads get the same units."""
+    if not units or units == current.write:
+        return {}
+    throughput = {"ReadCapacityUnits": current.read or units, "WriteCapacityUnits": units}
+    check_throughput_bounds(throughput)
+    return {"ProvisionedThroughput": throughput}

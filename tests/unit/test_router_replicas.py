@@ -249,7 +249,7 @@ async def test_what_the_calls_of_2017_refuse() -> None:
     assert await refused("CreateGlobalTable", create_group, global_table()) == "ValidationException"
     index = {"GlobalTableGlobalSecondaryIndexSettingsUpdate": [{"IndexName": "gsi"}]}
     assert await refused("UpdateGlobalTableSettings", index) == "GlobalTableNotFoundException"
-    assert await refused("UpdateGlobalTableSettings", index, of_2017()) == "ValidationException"
+    assert await refused("UpdateGlobalTableSettings", index, of_2017()) == "IndexNotFoundException"
     assert await refused("DescribeGlobalTable", {}, global_table()) == "GlobalTableNotFoundException"
     add = {"ReplicaUpdates": [{"Create": {"RegionName": WEST}}]}
     assert await refused("UpdateGlobalTable", add, of_2017()) == "ReplicaAlreadyExistsException"
