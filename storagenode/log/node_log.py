@@ -10,30 +10,25 @@ from __future__ import annotations
 
 import threading
 from array import array
-from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from trizone.cluster.disk import FULL_ERRORS, Disk
+from trizone.cluster.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
 from trizone.storagenode.log.batch import Batch, FlushQueue
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull, LogTrimmed, LogUnreadable
+from trizone.storagenode.log.errors import LogTrimmed
+from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.log.frames import (
     BLOCK,
     FRAME_HEADER_BYTES,
-    align,
-    body_is_whole,
-    frame_header,
-    parse_frame_header,
 )
 from trizone.storagenode.log.index import LocalReplica, is_consecutive, location, segment_and_offset
 from trizone.storagenode.log.records import HEADER, HEADER_BYTES, frame_entries
 from trizone.storagenode.log.recovery import Scan, Torn, scan
 from trizone.storagenode.log.segments import Segments
-from trizone.storagenode.log.summary import encode_summary
 
 SEGMENT_BYTES: Final = 64 << 20
 RESERVE_SEGMENTS: Final = 1
@@ -86,21 +81,15 @@ class NodeLog:
 
     def __init__(self, segments: Segments, segment_bytes: int, found: Scan) -> None:
         self._segments = segments
-        self._segment_bytes = segment_bytes
         self._index = found.index
-        self._frames = found.frames
-        self._segment, self._end = found.segment, found.end
-        self._capacity = segments.file(found.segment).size() if found.segment else 0
-        self._next_batch = found.next_batch
+        self._files = FrameFiles(segments, found)
         self._waiting = FlushQueue()
         self._batch_bytes_max = min(BATCH_BYTES_MAX, segment_bytes // 4)
         self._opened = {
             partition: _Opened(replica.replica, replica.positions.last, replica.snapshot_position)
             for partition, replica in found.index.replicas.items()
         }
-        self._broken: OSError | None = None
         self._forgetting = threading.Lock()
-        self._oldest = min(found.frames, default=1)
         self._appended: dict[int, int] = {}
 
     @classmethod
@@ -124,8 +113,10 @@ class NodeLog:
         try:
             found = scan(segments, machine_crashed=machine_crashed)
             log = cls(segments, segment_bytes, found)
-            log._rewrite_tail(found)
-            log._count_start()
+            log._files.rewrite_tail(found)
+            log._waiting.add_record(records.INCARNATION, 0, found.index.incarnation + 1, 0)
+            log.write(batch := log.take())
+            log.written(batch)
             if segments.low:
                 log.fill_reserve()
         except BaseException:
@@ -218,23 +209,12 @@ class NodeLog:
         Raises LogFull when there is no room: the same batch may be written again later, and must be before any other.
         Raises LogBroken when a write or sync failed, and ever after.
         """
-        if self._broken is not None:
-            raise LogBroken("the log failed before") from self._broken
-        body = b"".join(batch.chunks)
-        try:
-            if self._end + FRAME_HEADER_BYTES + len(body) > self._capacity:
-                self._roll(len(body))
-            batch.place = self._put_frame(body)
-        except OSError as error:
-            if self._broken is None and error.errno in FULL_ERRORS:
-                raise LogFull(f"no room for {len(body)} bytes") from error
-            self._broken = error
-            raise LogBroken(f"the log cannot be written: {error}") from error
+        self._files.write(batch)
 
     def written(self, batch: Batch) -> None:
         """Take note, on the event loop, that a batch is durable: its entries can be read from now on."""
         segment, offset = batch.place
-        self._frames.setdefault(segment, array("I")).append(offset // BLOCK)
+        self._files.frames.setdefault(segment, array("I")).append(offset // BLOCK)
         place = location(segment, offset + FRAME_HEADER_BYTES)
         for chunk, put in zip(batch.chunks, batch.puts, strict=True):
             if len(put) == 2:
@@ -273,7 +253,7 @@ class NodeLog:
         room, at = bytes_max, first_position - first
         while at < len(locations):
             segment, offset = segment_and_offset(locations[at])
-            start, body = self._read_frame(segment, offset)
+            start, body = self._files.read(segment, offset)
             while True:
                 entry = _entry_at(body, offset - start, partition, first_position + len(entries))
                 if entry is None or (entries and len(entry.payload) + HEADER_BYTES > room):
@@ -293,10 +273,10 @@ class NodeLog:
 
         Returns the next batch number (0 after the last) and the bytes verified. Raises the same errors as `read`.
         """
-        blocks = self._frames.get(segment, array("I"))
+        blocks = self._files.frames.get(segment, array("I"))
         size = 0
         while number < len(blocks) and size < bytes_max:
-            _, body = self._read_frame(segment, blocks[number] * BLOCK)
+            _, body = self._files.read(segment, blocks[number] * BLOCK)
             size += len(body)
             number += 1
         return (number if number < len(blocks) else 0), size
@@ -306,12 +286,12 @@ class NodeLog:
     @property
     def oldest_segment(self) -> int:
         """The first segment that is kept."""
-        return self._oldest
+        return self._files.oldest
 
     @property
     def current_segment(self) -> int:
         """The segment that is written to. It is never trimmed."""
-        return self._segment
+        return self._files.segment
 
     def appended_bytes(self, partition: int) -> int:
         """What the partition's entries added to the log since it was opened, as written."""
@@ -337,25 +317,20 @@ class NodeLog:
         Each segment begins with the state of every partition, so no state is lost. The caller must ensure that
         snapshots cover the entries. `recycle` releases the files.
         """
-        segment = min(segment, self._segment)
+        segment = min(segment, self._files.segment)
         trimmed: dict[int, int] = {}
         with self._forgetting:
-            self._oldest = max(self._oldest, segment)
+            self._files.oldest = max(self._files.oldest, segment)
             for partition, replica in self._index.replicas.items():
                 if replica.positions.forget_before(location(segment, 0)):
                     trimmed[partition] = replica.positions.first
-            for number in [number for number in self._frames if number < segment]:
-                del self._frames[number]
+            for number in [number for number in self._files.frames if number < segment]:
+                del self._files.frames[number]
         return trimmed
 
     def recycle(self) -> None:
         """Turn the files of trimmed segments into spares, oldest first. Blocks. Raises LogBroken."""
-        try:
-            for number in [number for number in self._segments.numbers if number < self._oldest]:
-                self._segments.recycle(number)
-        except OSError as error:
-            self._broken = error
-            raise LogBroken(f"the log's folder cannot be written: {error}") from error
+        self._files.recycle()
 
     # Disk space and lifecycle.
 
@@ -371,100 +346,11 @@ class NodeLog:
 
     def fill_reserve(self) -> None:
         """Try to allocate what the reserve lacks; blocks. Look at `low_on_space` for the outcome."""
-        try:
-            self._segments.fill_reserve()
-        except OSError as error:
-            if error.errno not in FULL_ERRORS:
-                self._broken = error
-                raise LogBroken(f"the log's folder cannot be written: {error}") from error
+        self._files.fill_reserve()
 
     def close(self) -> None:
         """Close the files. What was not written is lost."""
         self._segments.close()
-
-    # Internals.
-
-    def _put_frame(self, body: bytes) -> tuple[int, int]:
-        """Write the body, then the header, then sync. The frame counts as written only after the sync."""
-        file = self._segments.file(self._segment)
-        offset = self._end
-        file.write_at(offset + FRAME_HEADER_BYTES, body)
-        file.write_at(offset, frame_header(self._segment, self._next_batch, body))
-        try:
-            file.sync()
-        except OSError as error:
-            self._broken = error
-            raise
-        self._end = align(offset + FRAME_HEADER_BYTES + len(body))
-        self._next_batch += 1
-        return self._segment, offset
-
-    def _roll(self, length: int) -> None:
-        """Start a new segment with a checkpoint of every partition and room for `length` more bytes."""
-        checkpoint = self._index.checkpoint()
-        number = self._segment + 1
-        file = self._segments.create(
-            number, align(align(FRAME_HEADER_BYTES + len(checkpoint)) + FRAME_HEADER_BYTES + length)
-        )
-        before = (self._segment, self._end, self._capacity)
-        self._segment, self._end, self._capacity = number, 0, file.size()
-        try:
-            segment, offset = self._put_frame(checkpoint)
-        except OSError:
-            self._segment, self._end, self._capacity = before
-            raise
-        self._frames[segment] = array("I", [offset // BLOCK])
-        if number - 1 in self._frames:
-            summary = encode_summary(self._index, number - 1, self._frames[number - 1], self._next_batch - 1)
-            self._segments.put_summary(number - 1, summary)
-        self.fill_reserve()
-
-    def _rewrite_tail(self, found: Scan) -> None:
-        """Rewrite and sync the last frame, which may not have reached the disk before the process was killed.
-
-        Syncing alone is not enough: after a failed fsync the kernel marks the pages clean.
-        """
-        if found.last is None:
-            return
-        file = self._segments.file(found.segment)
-        data = file.read_at(found.last_offset, found.last.size)
-        try:
-            file.write_at(found.last_offset, data)
-            file.sync()
-            self._segments.sync_names()
-        except OSError as error:
-            if error.errno in FULL_ERRORS:
-                raise LogFull("no room to rewrite the log's tail") from error
-            raise LogBroken(f"the log's tail cannot be made durable: {error}") from error
-
-    def _count_start(self) -> None:
-        self._waiting.add_record(records.INCARNATION, 0, self._index.incarnation + 1, 0)
-        batch = self.take()
-        self.write(batch)
-        self.written(batch)
-
-    def _read_frame(self, segment: int, offset: int) -> tuple[int, bytes]:
-        """The start offset and verified body of the frame that holds the record at `offset`."""
-        try:
-            return self._read_body(segment, offset)
-        except (LogCorrupt, OSError, KeyError) as error:
-            if segment < self._oldest:  # it was trimmed while it was being read
-                raise LogTrimmed(f"segment {segment:016x} is gone") from None
-            if isinstance(error, OSError):
-                raise LogUnreadable(segment, offset, f"the disk fails: {error}") from error
-            raise
-
-    def _read_body(self, segment: int, offset: int) -> tuple[int, bytes]:
-        blocks = self._frames[segment]
-        frame_offset = blocks[bisect_right(blocks, offset // BLOCK) - 1] * BLOCK
-        file = self._segments.file(segment)
-        header = parse_frame_header(file.read_at(frame_offset, FRAME_HEADER_BYTES), 0, segment)
-        if header is None:
-            raise LogCorrupt(segment, frame_offset, "the header of a batch is damaged")
-        body = file.read_at(frame_offset + FRAME_HEADER_BYTES, header.length)
-        if not body_is_whole(body, 0, header):
-            raise LogCorrupt(segment, frame_offset, f"batch {header.batch} is damaged")
-        return frame_offset + FRAME_HEADER_BYTES, body
 
 
 def _entry_at(body: bytes, offset: int, partition: int, position: int) -> Entry | None:

@@ -15,7 +15,7 @@ from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.followers.propagation import IndexSender
 from trizone.storagenode.log import records
-from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
@@ -49,7 +49,7 @@ def trim_drops_the_vote() -> Iterator[None]:
 @mutant({"witness forgets what it could not sync": 1.0}, clients=20, think=(0.02, 0.2), pause=(2.0, 5.0))
 def count_the_tail_before_it_is_synced() -> Iterator[None]:
     """What a start finds at the end of the log counts, whether it is on the disk or was only about to get there."""
-    with patched(NodeLog, "_rewrite_tail", lambda _: lambda _self, _found: None):
+    with patched(FrameFiles, "rewrite_tail", lambda _: lambda _self, _found: None):
         yield
 
 

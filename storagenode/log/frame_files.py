@@ -1,0 +1,145 @@
+"""Writes and reads the frames of the log in its segment files. All calls block."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_right
+
+from trizone.cluster.disk import FULL_ERRORS
+from trizone.storagenode.log.batch import Batch
+from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull, LogTrimmed, LogUnreadable
+from trizone.storagenode.log.frames import (
+    BLOCK,
+    FRAME_HEADER_BYTES,
+    align,
+    body_is_whole,
+    frame_header,
+    parse_frame_header,
+)
+from trizone.storagenode.log.recovery import Scan
+from trizone.storagenode.log.segments import Segments
+from trizone.storagenode.log.summary import encode_summary
+
+
+class FrameFiles:
+    """`segment` is being written, `oldest` is the first one kept, and `frames` has each one's frames, in blocks."""
+
+    def __init__(self, segments: Segments, found: Scan) -> None:
+        self.segment = found.segment
+        self.oldest = min(found.frames, default=1)
+        self.frames = found.frames
+        self._segments = segments
+        self._index = found.index
+        self._end = found.end
+        self._capacity = segments.file(found.segment).size() if found.segment else 0
+        self._next_batch = found.next_batch
+        self._broken: OSError | None = None
+
+    def write(self, batch: Batch) -> None:
+        """As `NodeLog.write`."""
+        if self._broken is not None:
+            raise LogBroken("the log failed before") from self._broken
+        body = b"".join(batch.chunks)
+        try:
+            if self._end + FRAME_HEADER_BYTES + len(body) > self._capacity:
+                self._roll(len(body))
+            batch.place = self._put_frame(body)
+        except OSError as error:
+            if self._broken is None and error.errno in FULL_ERRORS:
+                raise LogFull(f"no room for {len(body)} bytes") from error
+            self._broken = error
+            raise LogBroken(f"the log cannot be written: {error}") from error
+
+    def recycle(self) -> None:
+        """As `NodeLog.recycle`."""
+        try:
+            for number in [number for number in self._segments.numbers if number < self.oldest]:
+                self._segments.recycle(number)
+        except OSError as error:
+            self._broken = error
+            raise LogBroken(f"the log's folder cannot be written: {error}") from error
+
+    def fill_reserve(self) -> None:
+        """As `NodeLog.fill_reserve`."""
+        try:
+            self._segments.fill_reserve()
+        except OSError as error:
+            if error.errno not in FULL_ERRORS:
+                self._broken = error
+                raise LogBroken(f"the log's folder cannot be written: {error}") from error
+
+    def _put_frame(self, body: bytes) -> tuple[int, int]:
+        """Write the body, then the header, then sync. The frame counts as written only after the sync."""
+        file = self._segments.file(self.segment)
+        offset = self._end
+        file.write_at(offset + FRAME_HEADER_BYTES, body)
+        file.write_at(offset, frame_header(self.segment, self._next_batch, body))
+        try:
+            file.sync()
+        except OSError as error:
+            self._broken = error
+            raise
+        self._end = align(offset + FRAME_HEADER_BYTES + len(body))
+        self._next_batch += 1
+        return self.segment, offset
+
+    def _roll(self, length: int) -> None:
+        """Start a new segment with a checkpoint of every partition and room for `length` more bytes."""
+        checkpoint = self._index.checkpoint()
+        number = self.segment + 1
+        file = self._segments.create(
+            number, align(align(FRAME_HEADER_BYTES + len(checkpoint)) + FRAME_HEADER_BYTES + length)
+        )
+        before = (self.segment, self._end, self._capacity)
+        self.segment, self._end, self._capacity = number, 0, file.size()
+        try:
+            segment, offset = self._put_frame(checkpoint)
+        except OSError:
+            self.segment, self._end, self._capacity = before
+            raise
+        self.frames[segment] = array("I", [offset // BLOCK])
+        if number - 1 in self.frames:
+            summary = encode_summary(self._index, number - 1, self.frames[number - 1], self._next_batch - 1)
+            self._segments.put_summary(number - 1, summary)
+        self.fill_reserve()
+
+    def rewrite_tail(self, found: Scan) -> None:
+        """Rewrite and sync the last frame, which may not have reached the disk before the process was killed.
+
+        Syncing alone is not enough: after a failed fsync the kernel marks the pages clean.
+        """
+        if found.last is None:
+            return
+        file = self._segments.file(found.segment)
+        data = file.read_at(found.last_offset, found.last.size)
+        try:
+            file.write_at(found.last_offset, data)
+            file.sync()
+            self._segments.sync_names()
+        except OSError as error:
+            if error.errno in FULL_ERRORS:
+                raise LogFull("no room to rewrite the log's tail") from error
+            raise LogBroken(f"the log's tail cannot be made durable: {error}") from error
+
+    def read(self, segment: int, offset: int) -> tuple[int, bytes]:
+        """The start offset and verified body of the frame that holds the record at `offset`."""
+        try:
+            return self._read_body(segment, offset)
+        except (LogCorrupt, OSError, KeyError) as error:
+            if segment < self.oldest:  # it was trimmed while it was being read
+                raise LogTrimmed(f"segment {segment:016x} is gone") from None
+            if isinstance(error, OSError):
+                raise LogUnreadable(segment, offset, f"the disk fails: {error}") from error
+            raise
+
+    def _read_body(self, segment: int, offset: int) -> tuple[int, bytes]:
+        blocks = self.frames[segment]
+        frame_offset = blocks[bisect_right(blocks, offset // BLOCK) - 1] * BLOCK
+        file = self._segments.file(segment)
+        header = parse_frame_header(file.read_at(frame_offset, FRAME_HEADER_BYTES), 0, segment)
+        if header is None:
+            raise LogCorrupt(segment, frame_offset, "the header of a batch is damaged")
+        body = file.read_at(frame_offset + FRAME_HEADER_BYTES, header.length)
+        if not body_is_whole(body, 0, header):
+            raise LogCorrupt(segment, frame_offset, f"batch {header.batch} is damaged")
+        return frame_offset + FRAME_HEADER_BYTES, body
