@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.calls import call, prepare
-from bench.load import all_of, run
+from bench.load import Measured, all_of, run
 from bench.requests import http_request
 from bench.server import megabytes, started_cluster
 from trizone.admin_calls import AdminConnection, connect_admin
@@ -117,7 +117,7 @@ class Scenarios:
         return passed
 
     async def size(self, total_mb: int) -> bool:
-        """Load 40 KB items into a table that splits at a third of their size, beside one connection of small puts."""
+        """Load 40 KB items into a table that splits at a third of their size, beside four small puts a second."""
         count, began = total_mb * 10**6 // LARGE_ITEM_BYTES, time.monotonic()
         puts = (self._put(number, LARGE_ITEM_BYTES) for number in range(count))
 
@@ -127,20 +127,23 @@ class Scenarios:
             return loaded.errors, await self._settled()
 
         loading = asyncio.ensure_future(load())
-        small = cycle([self._put(-number * COLLECTION_ITEMS, 100) for number in range(1, 101)])
-        serving = asyncio.ensure_future(run(self._endpoint, _while(loading, small), 1))
-        peak = disk = 0
-        while not (await asyncio.wait([loading], timeout=0.5))[0]:
+        served, peak, disk, turn = Measured(), 0, 0, 0
+        while not (await asyncio.wait([loading], timeout=0.25))[0]:
+            turn += 1
+            served.add(await run(self._endpoint, all_of([self._put(-turn * COLLECTION_ITEMS, 100)]), 1))
             disk = await asyncio.to_thread(self._disk_bytes)
             peak = max(peak, disk)
-        (failed, partitions), served = loading.result(), await serving
+            if turn % 80 == 0:
+                active, _ = await self._partitions()
+                print(f"{time.monotonic() - began:.0f} s: {len(active)} partitions, {disk / 1e9:.1f} GB", flush=True)
+        failed, partitions = loading.result()
         jobs = sorted(JOBS.all((await self._admin.topology()).records).values(), key=lambda job: job.started)
         print("seconds from order to seal:", ", ".join(f"{job.ended - job.started:.1f}" for job in jobs))
         gigabytes, seconds = total_mb / 1e3, time.monotonic() - began
         print(f"{partitions} partitions and no parent left after {seconds:.0f} s, {seconds / gigabytes:.0f} s per GB")
         print(f"disk of one node per GB: peak {peak / 1e9 / gigabytes:.2f} GB, then {disk / 1e9 / gigabytes:.2f} GB")
         print(f"{failed + served.errors} failed requests; slowest small put {1e3 * served.percentile(1):.0f} ms")
-        missing = count + 100 - await asyncio.to_thread(self._count)
+        missing = count + turn - await asyncio.to_thread(self._count)
         print(f"{missing} items missing")
         return partitions >= 3 and not (failed or served.errors or missing)
 
@@ -182,11 +185,13 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.splits", description=__doc__)
     parser.add_argument("scenario", choices=AMOUNTS)
     parser.add_argument("amount", type=int, nargs="?", help=f"splits, or megabytes for size; default: {AMOUNTS}")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="as for trizone up")
     arguments = parser.parse_args()
     amount = arguments.amount or AMOUNTS[arguments.scenario]
     automatic = f"partition_bytes={amount * 10**6 // 3}" if arguments.scenario == "size" else "splits_at_once=0"
     # Parents go after log_keep_seconds, so that their removal is part of the run.
-    with started_cluster(["--set", automatic, "--set", "log_keep_seconds=5"]) as (endpoint, pids, data):
+    settings = [automatic, "log_keep_seconds=5", *arguments.set]
+    with started_cluster([f"--set={setting}" for setting in settings]) as (endpoint, pids, data):
         prepare(endpoint, TABLE, **PROVISIONED)
 
         async def measure() -> int:
