@@ -6,7 +6,9 @@ the live table, so it is exact only together with the changes made while it was 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from itertools import accumulate
 from typing import Final, NamedTuple
 
 import msgspec
@@ -100,7 +102,7 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def latest(self) -> int:
         """The last time that it can restore; 0 if there is none."""
-        return self.through if self.is_current else max((each.until for each in self.snapshots), default=0)
+        return self.through if self.is_current else max((each.until for each in self.snapshots[-1:]), default=0)
 
     @property
     def size(self) -> int:
@@ -109,8 +111,8 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def snapshot_for(self, time: int) -> TableSnapshot | None:
         """The snapshot that restores this time."""
-        found = [each for each in self.snapshots if each.first <= time <= each.until]
-        return found[-1] if found and time <= self.latest else None
+        at = bisect_right(self.snapshots, time, key=lambda each: each.first) - 1
+        return self.snapshots[at] if at >= 0 and time <= min(self.snapshots[at].until, self.latest) else None
 
     def covers(self, period: Period) -> bool:
         """Whether it can restore every time of the period."""
@@ -142,19 +144,23 @@ def _ended(snapshots: Sequence[TableSnapshot], time: int) -> tuple[TableSnapshot
 
 def pruned(manifest: TableManifest, wanted: Sequence[Period]) -> TableManifest:
     """Keep only what restores the wanted periods and, while it follows the table, the future."""
-    wanted, snapshots = [*wanted, Period(FOREVER, FOREVER)], []
-    for each in manifest.snapshots:
-        if ends := [period.last for period in wanted if period.overlaps(each.first, each.until)]:
-            snapshots.append(replace(each, until=min(each.until, max(ends))))
+    wanted_until = _reach([*wanted, Period(FOREVER, FOREVER)])
+    shortened = (replace(each, until=min(each.until, wanted_until(each.until))) for each in manifest.snapshots)
+    snapshots = [each for each in shortened if each.first <= each.until]
     needed = [Period(each.first + 1, max(each.last, each.until)) for each in snapshots]
     if manifest.cursors and not manifest.is_current:
         needed.append(Period(manifest.origin, FOREVER))
-
-    def is_needed(part: Run | RunList) -> bool:
-        return any(period.overlaps(part.first, part.last) for period in needed)
-
-    older, runs = tuple(filter(is_needed, manifest.older)), tuple(filter(is_needed, manifest.runs))
+    needed_until = _reach(needed)
+    older = tuple(each for each in manifest.older if needed_until(each.last) >= each.first)
+    runs = tuple(run for run in manifest.runs if needed_until(run.last) >= run.first)
     return replace(manifest, snapshots=tuple(snapshots), older=older, runs=runs)
+
+
+def _reach(periods: Sequence[Period]) -> Callable[[int], int]:
+    """For a time, the latest end of the periods that have begun by then. A table may have thousands of backups."""
+    ordered = sorted(periods)
+    ends = list(accumulate((period.last for period in ordered), max, initial=-1))
+    return lambda time: ends[bisect_right(ordered, (time, FOREVER))]
 
 
 def needs_snapshot(manifest: TableManifest, days: int) -> bool:

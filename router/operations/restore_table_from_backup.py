@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 from trizone.dynamo.errors import ApiError
@@ -10,6 +11,10 @@ from trizone.router.backups.restores import start_restore
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 
+CREATING_WAIT_S = 10.0
+"""DynamoDB's backups are available at once, so clients restore them without waiting."""
+POLL_S = 0.1
+
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Start a restore with the settings that the backup has recorded."""
@@ -17,6 +22,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         _, backup = await find_backup(arn, context)
+        until = context.clock.boottime() + CREATING_WAIT_S
+        while not backup.available and context.clock.boottime() < until:
+            await asyncio.sleep(POLL_S)
+            _, backup = await find_backup(arn, context)
         if backup.source is None or not backup.available:
             raise ApiError("BackupInUseException", f"Backup is being created: {arn}")
         return await start_restore(body, backup.table, backup.source, backup.created, context, arn)

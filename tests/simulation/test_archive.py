@@ -15,6 +15,10 @@ from tests.simulation.scenarios.scenario import started
 from tests.simulation.shape import Shape
 from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
+from trizone.autoadmin.archive.claim import FolderClaim
+from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.member import NotLeader
+from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.storagenode.storage import layout
@@ -258,3 +262,60 @@ def test_a_table_and_its_backup_are_in_use_during_a_restore():
             assert await world.call(operation, **body) == f"{error}Exception", operation
 
     run(story)
+
+
+def test_a_disk_that_is_short_of_space_gives_up_a_backlog_below_the_limit(monkeypatch):
+    monkeypatch.setattr("trizone.storagenode.followers.archive_feed.MEASURED_BYTES", 1)
+
+    async def story(world):
+        await world.recover()
+        world.store.available = False
+        await world.put("abc")
+        await asyncio.sleep(5)
+        assert world.change_rows() == 9
+        world.cluster.nodes[0].node.space.treat_as_full = True
+        await world.until(lambda: not world.change_rows())
+
+    run(story)
+
+
+def test_the_jump_in_epochs_of_an_unsafe_recovery_starts_a_new_window(monkeypatch):
+    async def story(world):
+        await world.put("a")
+        before = await world.moment()
+        monkeypatch.setattr("trizone.storagenode.followers.archive_feed.AHEAD", 1)
+        await next(node for node in world.cluster.nodes if node.leads).crash()
+        await asyncio.sleep(5)
+        assert (await world.recover())["EarliestRestorableDateTime"] > before
+
+    run(story)
+
+
+def test_an_upload_that_arrives_damaged_is_repeated_and_a_restore_waits_for_its_backup(monkeypatch):
+    monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 1)
+    monkeypatch.setattr("trizone.storagenode.state.archive_reads.SLICE_ITEMS", 1)
+
+    async def story(world):
+        async def put(key, data):
+            await MemoryObjectStore.put(world.store, key, damage.pop() + data if "/data/" in key and damage else data)
+
+        damage, world.store.put = [b"?", b""], put
+        await world.put("abcdef")
+        backup = await world.back_up()
+        assert (await world.call("ListBackups"))[0]["BackupStatus"] == "CREATING"
+        assert await world.restored(backup) == "abcdef"
+        assert not damage
+
+    run(story)
+
+
+async def test_the_late_manifest_of_a_deposed_leader_does_not_count():
+    store, leader = MemoryObjectStore(), 1
+    store.objects["clusters/root/marker"] = b""
+    old, new = (TableWriter(FolderClaim(store, "root", (1, at), lambda at=at: leader == at), 7) for at in (1, 2))
+    await old.save(TableManifest(clock=1))
+    leader = 2
+    await new.open()
+    with pytest.raises(NotLeader):
+        await old.save(TableManifest(clock=2))
+    assert old.saved == await new.folder.manifest() == TableManifest(clock=1)

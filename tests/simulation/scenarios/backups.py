@@ -18,6 +18,7 @@ from tests.simulation.client import SimulatedClient
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
 from tests.simulation.shape import draw_shape
 from tests.simulation.simulated_machine import START_OF_TIME, SimulatedClock
+from trizone.cluster.jobs import JOBS
 
 TABLE = "ledger"
 KEYS = 40
@@ -87,7 +88,10 @@ class _Backups(Scenario):
         """Repeat a request until it succeeds with a response that fulfils `until`."""
         deadline = true_time() + PATIENCE_S
         while (reply := await self._operator.call(operation, body)) is None or reply.error or not until(reply.body):
-            if true_time() > deadline:
+            for job in JOBS.all(self.cluster.auto_admin.service.topology.records).values():
+                if job.state == "FAILED" and job.kind == "restore" and job.subject == body.get("TableName"):
+                    raise Failed(f"the restore of {job.subject} failed: {job.note}")
+            if true_time() > deadline or (reply is not None and reply.error == "InvalidRestoreTimeException"):
                 raise Failed(f"{operation} {body} does not succeed: {reply}")
             await asyncio.sleep(0.5)
         return reply.body
