@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import NamedTuple
+from dataclasses import dataclass
+
+import msgspec
 
 from trizone.replication.membership import Membership
 from trizone.replication.messages import Entry, Message
@@ -50,8 +51,8 @@ class Covered:
     membership: Membership
 
 
-class Effects(NamedTuple):
-    """Effects to perform in this order. A tuple, because every step makes one and frozen dataclasses are slow to make.
+class Effects(msgspec.Struct, frozen=True):
+    """Effects to perform in this order.
 
     1. `save`, `covered` and `append` go to the node's log, in this order, to be flushed together. Entries at positions
        that the log already holds replace those and all after them. When the flush is done the shell calls
@@ -86,15 +87,14 @@ class Effects(NamedTuple):
 NOTHING = Effects()
 
 
-@dataclass(slots=True)
-class EffectsBuilder:
+class EffectsBuilder(msgspec.Struct):
     """Collects the fields of an `Effects`."""
 
     save: HardState | None = None
-    append: list[Entry] = field(default_factory=list)
-    send_at_once: list[Message] = field(default_factory=list)
-    wake_peers: list[int] = field(default_factory=list)
-    send_after_flush: list[Message] = field(default_factory=list)
+    append: list[Entry] = msgspec.field(default_factory=list)
+    send_at_once: list[Message] = msgspec.field(default_factory=list)
+    wake_peers: list[int] = msgspec.field(default_factory=list)
+    send_after_flush: list[Message] = msgspec.field(default_factory=list)
     apply: tuple[Entry, ...] = ()
     role_changed: bool = False
     load: tuple[int, int] | None = None

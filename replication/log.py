@@ -86,8 +86,8 @@ class Log:
         """Appends entries after the last position."""
         for entry in entries:
             assert entry.position == self.last_position + 1, "a gap in the log"
-            assert entry.epoch >= self.last_epoch, "epochs never fall along a log"
             if not self._epochs or entry.epoch != self._epochs[-1]:
+                assert entry.epoch >= self.last_epoch, "epochs never fall along a log"
                 self._epochs.append(entry.epoch)
                 self._starts.append(entry.position)
             self.last_position = entry.position

@@ -7,7 +7,9 @@ incarnations; it never reaches a replica if those do not fit.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
+
+import msgspec
 
 from trizone.replication.membership import UNKNOWN, Membership
 
@@ -15,9 +17,8 @@ NORMAL, FIRST_OF_EPOCH, MEMBERSHIP = 0, 1, 2
 """Kinds of entries: a command; the empty entry with which a leader opens its epoch; a change of membership."""
 
 
-class Entry(NamedTuple):
-    """One position of a partition's log. A tuple: one is made for every write on every replica, and a frozen dataclass
-    takes five times as long."""
+class Entry(msgspec.Struct, frozen=True, gc=False):
+    """One position of a partition's log."""
 
     epoch: int
     position: int
@@ -50,8 +51,7 @@ class VoteReply:
     lease_left: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class Append:
+class Append(msgspec.Struct, frozen=True):
     """Entries that follow (`previous_position`, `previous_epoch`), and how far the log is committed.
 
     `lowest`: the leader's log holds nothing before; a peer that cannot take it needs a snapshot of at least
@@ -71,8 +71,7 @@ class Append:
     held: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class AppendReply:
+class AppendReply(msgspec.Struct, frozen=True):
     """`accepted`: the log is durable and equal up to `match`. Else the leader tries again from `match` (a hint)."""
 
     sender: int

@@ -74,12 +74,13 @@ def membership_changed(state: State, effects: EffectsBuilder) -> None:
 
 def wake(state: State, effects: EffectsBuilder, peers: Sequence[int]) -> None:
     """Asks the shell to send to each of these peers that has something to receive."""
-    effects.wake_peers.extend(peer for peer in peers if state.has_for(peer))
+    if state.leading is not None:
+        effects.wake_peers += filter(state.leading.has_for, peers)
 
 
 def advance_commit(state: State, effects: EffectsBuilder) -> None:
     """On a leader, commits what a majority has flushed, if that ends in its own epoch."""
-    if state.leading is not None:
+    if state.leading is not None and state.commit < state.log.last_position:
         position = state.leading.replicated(state.durable)
         if position > state.commit and state.log.epoch_at(position) == state.epoch:
             commit_to(state, position)
@@ -127,7 +128,7 @@ def trim_memory(state: State) -> None:
     """Evicts cached entries that neither apply nor a peer needs, and applied ones beyond the cache size."""
     if state.leading is None:
         state.log.forget(state.applied)
-    else:
+    elif state.log.memory_first <= state.applied:
         state.log.forget(min(state.applied, state.leading.matched_by_all()))
         state.log.shrink(state.memory_bytes, state.applied)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from google.protobuf.message import Message
 
 from trizone.cluster.clock import Clock
-from trizone.cluster.protobuf import before_bytes, number_field
+from trizone.cluster.protobuf import before_bytes, number_field, varint
 from trizone.cluster.sender import Sender
 from trizone.cluster.transport import Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -20,7 +20,8 @@ TELL_SECONDS = 0.05
 """Replies include the time spent on the node if it reaches this."""
 
 _REPLIES = storage_pb2.ReplyBatch.REPLIES_FIELD_NUMBER
-_ID, _NODE_MS = storage_pb2.Reply.ID_FIELD_NUMBER, storage_pb2.Reply.NODE_MS_FIELD_NUMBER
+_ID_TAG = varint(storage_pb2.Reply.ID_FIELD_NUMBER << 3)
+_NODE_MS = storage_pb2.Reply.NODE_MS_FIELD_NUMBER
 _ITEMS = storage_pb2.QueryReply.ITEMS_FIELD_NUMBER
 
 _log = logging.getLogger(__name__)
@@ -53,7 +54,7 @@ class RouterConnection:
 
     def reply(self, responder: Responder, result: int, *content: bytes) -> None:
         """Send a reply with the next batch: field `result` of it is the serialized message `content`."""
-        head = number_field(_ID, responder.id)
+        head = _ID_TAG + varint(responder.id)
         if responder.count:
             head += number_field(storage_pb2.Reply.COUNT_FIELD_NUMBER, responder.count)
         seconds = self._clock.boottime() - responder.received_at

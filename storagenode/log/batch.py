@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 from typing import Final, TypeAlias
+
+import msgspec
 
 from trizone.replication.messages import Entry
 from trizone.storagenode.log.records import frame_record
@@ -17,12 +18,11 @@ Put: TypeAlias = EntryPut | RecordPut
 NOT_WRITTEN: Final = (0, 0)
 
 
-@dataclass(slots=True)
-class Batch:
+class Batch(msgspec.Struct):
     """The data of one flush. Opaque to the shell, which passes it from `take` to `write` to `written`."""
 
-    chunks: list[bytes] = field(default_factory=list)
-    puts: list[Put] = field(default_factory=list)
+    chunks: list[bytes] = msgspec.field(default_factory=list)
+    puts: list[Put] = msgspec.field(default_factory=list)
     """One for each chunk."""
     size: int = 0
     place: tuple[int, int] = NOT_WRITTEN
