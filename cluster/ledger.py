@@ -24,6 +24,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+import msgspec
 import orjson
 
 from trizone.cluster.requests.call import Call, NodeOperation
@@ -46,8 +47,7 @@ _UNCLAIMED = "NOT claims > :zero OR #at < :oldest"
 _PLACE = struct.Struct("<QH")
 
 
-@dataclass(frozen=True, slots=True)
-class ItemLocation:
+class ItemLocation(msgspec.Struct, frozen=True):
     """Where a participating item is: its table's id and its row key."""
 
     table: int

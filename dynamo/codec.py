@@ -55,7 +55,7 @@ class ItemHeader(NamedTuple):
 def encode(key: bytes, body: bytes, header: tuple[int, int, int, int, int]) -> bytes:
     """The stored bytes of the item at the row key `key`. `header` is an `ItemHeader` or, faster, a plain tuple."""
     head = _HEADER.pack(VERSION, *header)
-    return b"".join((head, _CRC.pack(_checksum(head, key, body)), body))
+    return b"".join((head, _CRC.pack(crc32(body, crc32(key + head))), body))
 
 
 def header_of(stored: bytes | memoryview) -> ItemHeader:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 
+import msgspec
 import orjson
 
+from trizone.cluster.requests.writes import action_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
 from trizone.dynamo.indexes import check_put_size
-from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, update_too_large
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, update_too_large, value_size
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, dump
@@ -42,14 +43,14 @@ _RESPONSE_OPTIONS = ("ReturnConsumedCapacity", "ReturnItemCollectionMetrics")
 _SINGLE = {"Put": "PutItem", "Update": "UpdateItem", "Delete": "DeleteItem", "ConditionCheck": "DeleteItem"}
 
 
-@dataclass(slots=True)
-class _Action:
+class _Action(msgspec.Struct):
     """One action as it was sent: its kind, parameters, expressions, and item or key."""
 
     kind: str
     parameters: dict[str, Any]
     compiled: Compiled
     item: Item
+    item_size: int
     size: int
 
 
@@ -87,8 +88,7 @@ def payload_of(body: dict[str, Any], actions: str) -> object:
 
 def identity_of(context: RequestContext, token: str | None, payload: object) -> TransactionIdentity:
     """A transaction's idempotency key (account and token, or the request's own id) and its payload hash."""
-    own = (str(context.operation_id(1)), str(context.operation_id(2)))
-    source = own if token is None else (context.account, token)
+    source = (str(context.operation_id(1)), str(context.operation_id(2))) if token is None else (context.account, token)
     digest = blake2b(digest_size=16)
     for part in source:
         digest.update(len(part).to_bytes(4, "big") + part.encode())
@@ -111,7 +111,7 @@ def _action(member: dict[str, Any]) -> _Action:
     size = item_size(item)
     if kind == "Put" and size > ITEM_SIZE_MAX:
         raise item_too_large()
-    return _Action(kind, parameters, compiled, item, size + sum(item_size({"": value}) for value in compiled.values))
+    return _Action(kind, parameters, compiled, item, size, size + sum(map(value_size, compiled.values)))
 
 
 # --- checks against the table ---
@@ -135,19 +135,21 @@ def _member(index: int, action: _Action, table: Table) -> TransactionAction:
     check_key_paths(action.compiled, table)
     operation = _WIRE[action.kind](action, table)
     key = key_of(table, action.item) if action.kind == "Put" else action.item
-    row = row_key(table.keys, table.attribute_types, key)
-    return TransactionAction(index, table, key, row, operation)
+    return TransactionAction(index, table, key, action_key(operation), operation)
 
 
 def _put(action: _Action, table: Table) -> storage_pb2.Action:
     item = action.item
     validate_item_key(table, item)
     validate_index_keys(table, item)
-    size = item_size(item)
-    check_put_size(table, item, size)
+    check_put_size(table, item, action.item_size)
     row = row_key(table.keys, table.attribute_types, item)
-    condition = wire_condition(action.compiled, action.parameters)
-    return storage_pb2.Action(put=storage_pb2.Put(key=row, item=dump(item), size=size, condition=condition))
+    sent = storage_pb2.Action()
+    put = sent.put  # filled in place: the constructor would copy the item twice more
+    put.key, put.item, put.size = row, dump(item), action.item_size
+    if (condition := wire_condition(action.compiled, action.parameters)) is not None:
+        put.condition.CopyFrom(condition)
+    return sent
 
 
 def _update(action: _Action, table: Table) -> storage_pb2.Action:

@@ -11,8 +11,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Sequence
-from dataclasses import dataclass
-from hashlib import blake2b
+
+import msgspec
 
 from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
@@ -51,8 +51,7 @@ _NOT_DONE = ("TransactionCanceledException", "IdempotentParameterMismatchExcepti
 """Errors after which nothing was written. After any other the outcome may be unknown."""
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionIdentity:
+class TransactionIdentity(msgspec.Struct, frozen=True):
     """`transaction` is the 16-byte idempotency key, a hash of account and client token. Without a token it comes from
     the request itself, and `token` is False. `payload` is a 16-byte hash of the request's content.
     """
@@ -295,6 +294,5 @@ class Coordinator:
 
 
 def _operation_id(attempt: bytes, number: int) -> int:
-    """The operation id for preparing one part of an attempt."""
-    digest = blake2b(attempt + number.to_bytes(4, "big"), digest_size=8).digest()
-    return int.from_bytes(digest, "big") or 1
+    """The operation id for preparing one part of an attempt, whose bytes are random."""
+    return int.from_bytes(attempt[:8], "big") ^ number or 1

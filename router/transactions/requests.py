@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
+import msgspec
+
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.throttle_wire import error_of
@@ -45,8 +47,7 @@ class Placed(Protocol):
     def row(self) -> bytes: ...
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionAction:
+class TransactionAction(msgspec.Struct, frozen=True):
     """An action of TransactWriteItems. `key` are the item's key attributes."""
 
     index: int
@@ -61,8 +62,7 @@ class TransactionAction:
         return ItemLocation(self.table.id, self.row)
 
 
-@dataclass(frozen=True, slots=True)
-class Read:
+class Read(msgspec.Struct, frozen=True):
     """A Get of TransactGetItems; `projection` as it goes to the storage node."""
 
     index: int
@@ -74,8 +74,7 @@ class Read:
 M = TypeVar("M", bound=Placed)
 
 
-@dataclass(frozen=True)
-class Part(Generic[M]):
+class Part(msgspec.Struct, Generic[M], frozen=True):
     """Those members of a transaction whose items are in one partition."""
 
     table: Table
@@ -87,8 +86,7 @@ class Part(Generic[M]):
         return self.members[0].row
 
 
-@dataclass(frozen=True, slots=True)
-class Done:
+class Done(msgspec.Struct, frozen=True):
     """All actions succeeded or are prepared. Holds their results in order."""
 
     writes: tuple[storage_pb2.WriteReply, ...]
@@ -150,12 +148,13 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
         if isinstance(result, ApiError):
             errors.append(result)
             continue
-        for position, (member, each) in enumerate(zip(part.members, result.transact.results, strict=True)):
+        reply = result.transact
+        for position, (member, each) in enumerate(zip(part.members, reply.results[:], strict=True)):
             if each.HasField("failure"):
                 failures[member.index] = each.failure
             else:
                 writes[member.index] = each.write
-                sizes[member.index] = result.transact.sizes[position]
+                sizes[member.index] = reply.sizes[position]
     if failures:
         return _canceled(count, failures)
     if errors:
@@ -191,7 +190,7 @@ def _earlier(results: Iterable[storage_pb2.Reply | ApiError]) -> Replayed | InPr
     """A part's record of the same transaction. A completed one takes precedence over one in progress."""
     in_progress = None
     for result in results:
-        if isinstance(result, ApiError):
+        if isinstance(result, ApiError) or not result.transact.earlier:
             continue
         if result.transact.earlier == storage_pb2.TransactReply.SAME:
             return Replayed(tuple(result.transact.sizes))

@@ -243,6 +243,7 @@ class WriteBatchBuilder:
 
     def finish(self) -> WriteBatch:
         """The whole batch."""
+        self.marks.write()
         last = self._last
         if last is not None:
             self.batch.applied = Applied(last.position, last.epoch, self._stamp, self._items, self._size, self._indexes)
@@ -253,4 +254,4 @@ class WriteBatchBuilder:
 def committed(key: bytes, mark: Mark, stamp: int, position: int) -> bytes:
     """The stored bytes that a marked item has once it is committed at this position: a tombstone for a delete."""
     flags = codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
-    return codec.encode(key, mark.body, codec.ItemHeader(flags, 0, mark.size, stamp, position))
+    return codec.encode(key, mark.body, (flags, 0, mark.size, stamp, position))

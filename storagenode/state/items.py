@@ -28,6 +28,8 @@ from trizone.storagenode.state.writes import (
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store
 
+_MISSING = OldItem(None, 0)
+
 
 class WriteEffect(msgspec.Struct, frozen=True):
     """A change's reply, the growth of its item collection in bytes (0 without a collection), and its cost."""
@@ -64,8 +66,10 @@ class Items:
     def current(self, key: bytes) -> tuple[OldItem, int]:
         """The item after all writes in flight, and the position of the last such write (0: none)."""
         if (pending := self._rows.get(key)) is not None:
-            return OldItem(pending[1]), pending[0]
-        return OldItem(self.applied_row(key)), 0
+            position, stored = pending
+            return _MISSING if stored is None else OldItem(stored, codec.size_of(stored)), position
+        stored = self._store.get(key)
+        return _MISSING if stored is None else OldItem(stored, codec.opened(key, stored)[0]), 0
 
     def effect(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect | ApiError:
         """The effect of a client's change, or an error if the item collection is full."""
@@ -99,11 +103,11 @@ class Items:
             units += sum(local_units)
         return WriteEffect(reply, growth, WriteCost(key, units, index_rows))
 
-    def growth(self, key: bytes, old: OldItem, changed: Changed) -> int:
+    def growth(self, key: bytes, changed: Changed) -> int:
         """By how many bytes a change makes the item collection grow; 0 where there is none."""
         if self.local_indexes is None:
             return 0
-        before, after = _indexed(self.local_indexes, key, old, changed)
+        before, after = _indexed(self.local_indexes, key, self.current(key)[0], changed)
         return after.size - before.size
 
     def put_in_flight(

@@ -118,6 +118,8 @@ class PartitionMachine:
         kind = request.WhichOneof("operation")
         if kind == "writes" and request.writes.operation_ids:
             return self._multi_writes.decide(request.writes, 0, wall_ms, position)
+        if kind == "finish":  # not deduplicated: its effect depends on earlier entries, so a repeat may matter
+            return self._transactions.decide(request, wall_ms, position)
         if joined := self.deduplication.in_flight.get(request.operation_id):
             position_of_first, first = joined
             reply = reply_from(first, request.operation_id) if isinstance(first, WritesCommand) else first
@@ -128,8 +130,6 @@ class PartitionMachine:
             return self._index_rows.decide(request.index_write, position)
         if kind == "regional_write":
             return self._regional.decide(request.regional_write, wall_ms, position)
-        if kind == "finish":  # not deduplicated: its effect depends on earlier entries, so a repeat may matter
-            return self._transactions.decide(request, wall_ms, position)
         if (
             answered := self.deduplication.unwritten.find(
                 request.operation_id, self._store.applied().position, request.request_id

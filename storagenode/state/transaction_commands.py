@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import IntEnum
-from typing import NamedTuple
+
+import msgspec
 
 PREPARE, COMMIT, CANCEL = 10, 11, 12
 
@@ -33,7 +33,10 @@ class OnCommit(IntEnum):
     DELETE = 2
 
 
-class MarkedItem(NamedTuple):
+_ON_COMMIT = tuple(OnCommit)
+
+
+class MarkedItem(msgspec.Struct, frozen=True):
     """A marked item and its pending write. `body` is canonical JSON, set only for PUT."""
 
     key: bytes
@@ -43,8 +46,7 @@ class MarkedItem(NamedTuple):
     body: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class PrepareCommand:
+class PrepareCommand(msgspec.Struct, frozen=True):
     """Marks on all these items."""
 
     operation_id: int
@@ -55,8 +57,7 @@ class PrepareCommand:
     reply: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class FinishCommand:
+class FinishCommand(msgspec.Struct, frozen=True):
     """Removes an attempt's marks from these keys. With `commit`, it also applies their pending writes."""
 
     commit: bool
@@ -77,8 +78,12 @@ def encode_prepare(command: PrepareCommand) -> bytes:
         len(command.items),
     )
     parts = [head]
-    for key, on_commit, old_size, size, body in command.items:
-        parts += (_MARKED.pack(on_commit, old_size, size, len(key), len(body)), key, body)
+    for item in command.items:
+        parts += (
+            _MARKED.pack(item.on_commit, item.old_size, item.size, len(item.key), len(item.body)),
+            item.key,
+            item.body,
+        )
     return b"".join((*parts, command.reply))
 
 
@@ -91,7 +96,7 @@ def decode_prepare(payload: bytes) -> PrepareCommand:
         key_at = at + _MARKED.size
         body_at = key_at + key_length
         at = body_at + body_length
-        items.append(MarkedItem(payload[key_at:body_at], OnCommit(on_commit), old_size, size, payload[body_at:at]))
+        items.append(MarkedItem(payload[key_at:body_at], _ON_COMMIT[on_commit], old_size, size, payload[body_at:at]))
     return PrepareCommand(operation_id, stamp, transaction, attempt, tuple(items), payload[at:])
 
 

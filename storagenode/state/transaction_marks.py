@@ -9,8 +9,9 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass
 from typing import TypeAlias
+
+import msgspec
 
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
@@ -20,8 +21,7 @@ from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 _ROW = struct.Struct("<16s16sQBII")
 
 
-@dataclass(frozen=True, slots=True)
-class Mark:
+class Mark(msgspec.Struct, frozen=True):
     """The lock that one transaction attempt holds on an item.
 
     `transaction` is the key of the row in the ledger, `stamp` the partition's clock at the prepare; the rest as in
@@ -39,6 +39,15 @@ class Mark:
 
 Changes: TypeAlias = dict[bytes, Mark | None]
 """Row key → its new mark, or None to remove the mark."""
+
+
+def marks_of(command: PrepareCommand) -> dict[bytes, Mark]:
+    """The marks that a PREPARE sets, by row key."""
+    transaction, attempt, stamp = command.transaction, command.attempt, command.stamp
+    return {
+        item.key: Mark(transaction, attempt, stamp, item.on_commit, item.old_size, item.size, item.body)
+        for item in command.items
+    }
 
 
 def encode_mark(mark: Mark) -> bytes:
@@ -103,10 +112,7 @@ class MarkUpdates:
 
     def prepare(self, command: PrepareCommand) -> None:
         """Set the marks of a PREPARE."""
-        for key, on_commit, old_size, size, body in command.items:
-            mark = Mark(command.transaction, command.attempt, command.stamp, on_commit, old_size, size, body)
-            self.changes[key] = mark
-            self._rows[layout.pending_key(key)] = encode_mark(mark)
+        self.changes.update(marks_of(command))
 
     def finish(self, command: FinishCommand) -> Iterator[tuple[bytes, Mark]]:
         """Remove the marks of a COMMIT or CANCEL, and return each with its row key."""
@@ -115,5 +121,12 @@ class MarkUpdates:
             assert mark is not None, "an entry ends a mark that is not there"
             assert mark.attempt == command.attempt, "an entry ends another attempt's mark"
             self.changes[key] = None
-            self._rows[layout.pending_key(key)] = None
             yield key, mark
+
+    def write(self) -> None:
+        """Add the changes to the batch. A mark that began and ended within it needs no row."""
+        for key, mark in self.changes.items():
+            if mark is not None:
+                self._rows[layout.pending_key(key)] = encode_mark(mark)
+            elif key in self._before:
+                self._rows[layout.pending_key(key)] = None

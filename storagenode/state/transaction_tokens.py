@@ -10,7 +10,9 @@ import struct
 from collections import deque
 from contextlib import closing
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp
@@ -29,7 +31,7 @@ _TOKEN: Final = struct.Struct("<16sQH")
 _AGE: Final = struct.Struct("<Q16s")
 
 
-class TokenRow(NamedTuple):
+class TokenRow(msgspec.Struct, frozen=True):
     """A completed transaction: its payload hash, its stamp, and per action the larger of the item's two sizes."""
 
     payload: bytes
@@ -88,7 +90,7 @@ class Tokens:
             self._in_flight.put(transaction, position, row)
 
 
-class _Age(NamedTuple):
+class _Age(msgspec.Struct, frozen=True):
     position: int
     stamp: int
     transaction: bytes

@@ -21,7 +21,7 @@ from trizone.storagenode.state.transaction_commands import (
     encode_finish,
     encode_prepare,
 )
-from trizone.storagenode.state.transaction_marks import Mark
+from trizone.storagenode.state.transaction_marks import Mark, marks_of
 from trizone.storagenode.state.transaction_tokens import Tokens
 from trizone.storagenode.state.write_results import (
     WriteDecision,
@@ -76,26 +76,25 @@ class Transactions:
             return Answer(storage_pb2.TransactReply(results=results), 0)
         if (earlier := self.tokens.earlier_answer(prepare.transaction, prepare.payload, stamp)) is not None:
             return earlier
-        decided = [self._decide(action) for action in prepare.actions]
+        decided = list(map(self._decide, prepare.actions[:]))
         if any_failed(decided) and (other := self._other_attempt(prepare.transaction, decided)) is not None:
             return other
         if (refused := admit_transaction(self._items.meter, decided)) is not None:
             return refused
         reply = reply_of_all(decided)
-        items = tuple([_marked(each) for each in decided])
-        for key, on_commit, old_size, size, body in items:
-            mark = Mark(prepare.transaction, prepare.attempt, stamp, on_commit, old_size, size, body)
-            self.marks.change(key, mark, position)
+        items = tuple(map(_marked, decided))
         command = PrepareCommand(
             request.operation_id, stamp, prepare.transaction, prepare.attempt, items, reply.SerializeToString()
         )
+        for key, mark in marks_of(command).items():
+            self.marks.change(key, mark, position)
         self._remember(request.operation_id, position, reply)
         return Propose(encode_prepare(command), reply)
 
     def _finish(self, finish: storage_pb2.Finish, wall_ms: int, position: int) -> Decision:
         held: list[tuple[bytes, Mark]] = []
         resting_on = 0
-        for key in finish.keys:
+        for key in finish.keys[:]:
             mark, since = self.marks.current(key)
             if mark is not None and mark.attempt == finish.attempt:
                 held.append((key, mark))
@@ -112,9 +111,8 @@ class Transactions:
         return Propose(encode_finish(finish.commit, stamp, finish.attempt, [key for key, _ in held]), reply)
 
     def _commit(self, key: bytes, mark: Mark, stamp: int, position: int) -> None:
-        old, _ = self._items.current(key)
         changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
-        self._items.put_in_flight(key, changed, self._items.growth(key, old, changed), stamp, position)
+        self._items.put_in_flight(key, changed, self._items.growth(key, changed), stamp, position)
 
     def _other_attempt(self, transaction: bytes, decided: Sequence[WriteDecision]) -> Answer | None:
         """The reply when another attempt at the same transaction is in progress."""

@@ -22,7 +22,7 @@ class WriteDecision(msgspec.Struct, frozen=True):
     old: OldItem
     outcome: Outcome
     growth: int
-    result: storage_pb2.ActionResult
+    result: storage_pb2.WriteReply | storage_pb2.Failure
     resting_on: int
     cost: WriteCost | None
 
@@ -34,7 +34,7 @@ class WriteDecision(msgspec.Struct, frozen=True):
 
 def refuse(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> WriteDecision:
     """The write fails with this error."""
-    result = storage_pb2.ActionResult(failure=failure(error, old.size))
+    result = failure(error, old.size)
     return WriteDecision(key, old, Refused(error), 0, result, resting_on, unwritten_cost(key, old, error))
 
 
@@ -47,25 +47,28 @@ def result_of(items: Items, key: bytes, old: OldItem, outcome: Outcome, resting_
         return refuse(key, old, outcome.error, resting_on)
     if isinstance(outcome, Unchanged):
         reply = storage_pb2.WriteReply(old_size=old.size, new_size=old.size)
-        return WriteDecision(
-            key, old, outcome, 0, storage_pb2.ActionResult(write=reply), resting_on, unwritten_cost(key, old)
-        )
+        return WriteDecision(key, old, outcome, 0, reply, resting_on, unwritten_cost(key, old))
     effect = items.effect(key, old, outcome)
     if isinstance(effect, ApiError):
         return refuse(key, old, effect, resting_on)
-    return WriteDecision(
-        key, old, outcome, effect.growth, storage_pb2.ActionResult(write=effect.reply), resting_on, effect.cost
-    )
+    return WriteDecision(key, old, outcome, effect.growth, effect.reply, resting_on, effect.cost)
 
 
 def reply_of_all(decided: Sequence[WriteDecision]) -> storage_pb2.TransactReply:
     """The reply with a result for each write."""
-    return storage_pb2.TransactReply(results=[each.result for each in decided], sizes=[each.size for each in decided])
+    reply = storage_pb2.TransactReply()
+    for each in decided:
+        if isinstance(each.result, storage_pb2.WriteReply):
+            reply.results.add().write.CopyFrom(each.result)
+        else:
+            reply.results.add().failure.CopyFrom(each.result)
+        reply.sizes.append(each.size)
+    return reply
 
 
 def any_failed(decided: Sequence[WriteDecision]) -> bool:
     """Whether a write fails."""
-    return any(isinstance(each.outcome, Refused) for each in decided)
+    return Refused in [type(each.outcome) for each in decided]
 
 
 def resting_on_all(decided: Sequence[WriteDecision]) -> int:

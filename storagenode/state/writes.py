@@ -27,11 +27,8 @@ class OldItem(msgspec.Struct, frozen=True):
     """The item before the write: its stored bytes, or None if it does not exist."""
 
     stored: bytes | None
-
-    @property
-    def size(self) -> int:
-        """The item's size in DynamoDB's bytes, 0 when there is none."""
-        return 0 if self.stored is None else codec.size_of(self.stored)
+    size: int
+    """In DynamoDB's bytes, 0 when there is no item."""
 
     @property
     def body(self) -> bytes:
