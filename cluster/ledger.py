@@ -19,9 +19,11 @@ Rows stay for 10 minutes after their last change.
 from __future__ import annotations
 
 import struct
-from base64 import b64decode, b64encode
+from base64 import b64decode
+from binascii import b2a_base64
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -31,6 +33,7 @@ from trizone.cluster.requests.call import Call, NodeOperation
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
+from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import Item, dump, load
@@ -99,7 +102,7 @@ def ledger_table(created: float) -> Table:
 
 def ledger_call(table: Table, operation: NodeOperation, operation_id: int = 0) -> Call:
     """The call that carries one of the operations below to its partition."""
-    assert isinstance(operation, storage_pb2.Get | storage_pb2.Update | storage_pb2.Delete)
+    assert isinstance(operation, storage_pb2.Get | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete)
     return Call(table, operation.key, operation, operation_id)
 
 
@@ -119,10 +122,18 @@ def commit(
         {
             **_claim_values(payload, now_ms),
             ":attempt": _binary(attempt),
-            ":items": _binary(b"".join(_PLACE.pack(item.table, len(item.key)) + item.key for item in items)),
-            ":sizes": _binary(struct.pack(f"<{len(sizes)}I", *sizes)),
+            ":items": _packed_places(items),
+            ":sizes": _packed_sizes(sizes),
         },
     )
+
+
+def first_commit(
+    transaction: bytes, attempt: bytes, payload: bytes, items: Sequence[ItemLocation], sizes: Sequence[int], now_ms: int
+) -> storage_pb2.Put:
+    """A cheaper `commit` for a new key. Fails if there is any row, and does not return it."""
+    attributes = {"attempt": _binary(attempt), "items": _packed_places(items), "sizes": _packed_sizes(sizes)}
+    return _first_row(transaction, payload, now_ms, attributes)
 
 
 def refuse(transaction: bytes, attempt: bytes, now_ms: int) -> storage_pb2.Update:
@@ -148,6 +159,11 @@ def claim(transaction: bytes, payload: bytes, now_ms: int) -> storage_pb2.Update
         f"attribute_not_exists(attempt) AND ({_UNCLAIMED})",
         _claim_values(payload, now_ms),
     )
+
+
+def first_claim(transaction: bytes, payload: bytes, now_ms: int) -> storage_pb2.Put:
+    """A cheaper `claim` for a new key. Fails if there is any row, and does not return it."""
+    return _first_row(transaction, payload, now_ms, {"claims": {"N": "1"}})
 
 
 def add_claims(transaction: bytes, payload: bytes, count: int) -> storage_pb2.Update:
@@ -220,6 +236,19 @@ _NO_ROW = Row(b"")
 _CONDITION_FAILED = "ConditionalCheckFailedException"
 
 
+def _first_row(transaction: bytes, payload: bytes, now_ms: int, attributes: Item) -> storage_pb2.Put:
+    row = {"id": _binary(transaction), "payload": _binary(payload), "at": {"N": str(now_ms)}, "version": {"N": "1"}}
+    row |= attributes
+    put = storage_pb2.Put(key=row_key(_KEYS, _TYPES, row), item=dump(row), size=item_size(row))
+    put.condition.tree = _no_row_yet()
+    return put
+
+
+@cache
+def _no_row_yet() -> bytes:
+    return compile_expressions(condition="attribute_not_exists(id)").encoded_condition
+
+
 def _update(transaction: bytes, update: str, condition: str, values: Item) -> storage_pb2.Update:
     names = {name: attribute for name, attribute in _NAMES.items() if name in update or name in condition}
     compiled = compile_expressions(update=update, condition=condition, names=names or None, values=values)
@@ -238,7 +267,7 @@ def _row_key(transaction: bytes) -> bytes:
 
 
 def _text(data: bytes) -> str:
-    return b64encode(data).decode()
+    return b2a_base64(data, newline=False).decode()
 
 
 def _binary(data: bytes) -> dict[str, Any]:
@@ -247,6 +276,14 @@ def _binary(data: bytes) -> dict[str, Any]:
 
 def _bytes(item: Item, name: str) -> bytes:
     return b64decode(item[name]["B"]) if name in item else b""
+
+
+def _packed_places(items: Sequence[ItemLocation]) -> dict[str, Any]:
+    return _binary(b"".join([_PLACE.pack(item.table, len(item.key)) + item.key for item in items]))
+
+
+def _packed_sizes(sizes: Sequence[int]) -> dict[str, Any]:
+    return _binary(struct.pack(f"<{len(sizes)}I", *sizes))
 
 
 def _places(data: bytes) -> tuple[ItemLocation, ...]:

@@ -1,6 +1,6 @@
-"""Builds a lane's messages, grouping the plain puts and updates of each partition.
+"""Builds a lane's messages, grouping the puts and updates of each partition.
 
-Most writes have no condition and return no attributes. A group of them is sent, evaluated, logged and applied as a
+Most writes return no attributes. A group of them is sent, evaluated, logged and applied as a
 unit, which saves a fifth of the cluster's CPU. Each write keeps its own request id.
 """
 
@@ -17,7 +17,6 @@ from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.table import Table
 
 GROUP_WRITES_MAX: Final = 100
 """A retry scans the whole group, so groups stay small."""
@@ -97,7 +96,7 @@ def message_of(
 
     `multi_writes`: every node reads `Writes`.
     """
-    alone, groups = _together(requests) if multi_writes else (requests, [])
+    alone, groups = _together(requests) if multi_writes and len(requests) > 1 else (requests, [])
     batch = storage_pb2.RequestBatch(cluster_id=cluster_id)
     add = batch.requests.add
     for id_, request in enumerate(alone, first_id):
@@ -130,8 +129,7 @@ def _together(requests: Sequence[PendingRequest]) -> tuple[list[PendingRequest],
     open_groups: dict[int, _Group] = {}  # by partition
     for request in requests:
         write = request.call.operation
-        if isinstance(write, _Write) and request.call.operation_id and _is_plain(write, request.call.table):
-            size = write.size if isinstance(write, storage_pb2.Put) else len(write.values)
+        if isinstance(write, _Write) and (size := _size_in_group(write, request.call)) is not None:
             group = open_groups.get(request.partition.id)
             if group is None or not group.has_room(size):
                 group = open_groups[request.partition.id] = _Group(request)
@@ -146,19 +144,23 @@ def _together(requests: Sequence[PendingRequest]) -> tuple[list[PendingRequest],
     return alone, together
 
 
-def _is_plain(write: _Write, table: Table) -> bool:
-    """Whether the reply needs only the item's sizes."""
-    if table.local_indexes or table.global_indexes:
-        return False
-    if isinstance(write, storage_pb2.Put):
-        return not (write.return_old or write.HasField("condition"))
-    return not (write.return_values or write.condition)
+def _size_in_group(write: _Write, call: Call) -> int | None:
+    """The bytes that the write adds to a group. None if it cannot join one: its reply may hold more than sizes."""
+    if not call.operation_id or call.table.local_indexes or call.table.global_indexes:
+        return None
+    if isinstance(write, storage_pb2.Update):
+        return None if write.return_values or write.condition_return_old else len(write.values)
+    if write.return_old:
+        return None
+    if write.HasField("condition"):
+        return None if write.condition.return_old else write.ByteSize()
+    return write.size
 
 
 class _Group:
     """Puts and updates of distinct items, planned with the same view of partition and table."""
 
-    __slots__ = ("_epoch", "_keys", "_put_requests", "_puts", "_size", "_table", "_update_requests", "_updates")
+    __slots__ = ("_action_requests", "_actions", "_epoch", "_keys", "_put_requests", "_puts", "_size", "_table")
 
     def __init__(self, first: PendingRequest) -> None:
         self._epoch = first.epoch
@@ -166,8 +168,8 @@ class _Group:
         self._keys: set[bytes] = set()
         self._puts: list[storage_pb2.Put] = []
         self._put_requests: list[PendingRequest] = []
-        self._updates: list[storage_pb2.Update] = []
-        self._update_requests: list[PendingRequest] = []
+        self._actions: list[_Write] = []  # updates and conditional puts
+        self._action_requests: list[PendingRequest] = []
         self._size = 0
 
     def __len__(self) -> int:
@@ -176,7 +178,7 @@ class _Group:
     @property
     def requests(self) -> list[PendingRequest]:
         """In the order of their ids."""
-        return self._put_requests + self._update_requests
+        return self._put_requests + self._action_requests
 
     def has_room(self, size: int) -> bool:
         """Whether a write of this size fits."""
@@ -187,12 +189,12 @@ class _Group:
         key = write.key
         if request.epoch != self._epoch or request.call.table is not self._table or key in self._keys:
             return False
-        if isinstance(write, storage_pb2.Put):
+        if isinstance(write, storage_pb2.Put) and not write.HasField("condition"):
             self._puts.append(write)
             self._put_requests.append(request)
         else:
-            self._updates.append(write)
-            self._update_requests.append(request)
+            self._actions.append(write)
+            self._action_requests.append(request)
         self._keys.add(key)
         self._size += size
         return True
@@ -213,11 +215,11 @@ class _Group:
             writes.keys.extend([put.key for put in self._puts])
             writes.items.extend([put.item for put in self._puts])
             writes.sizes.extend([put.size for put in self._puts])
-        if self._updates:
-            writes.keys.extend([update.key for update in self._updates])
+        if self._actions:
+            writes.keys.extend([write.key for write in self._actions])
             add = writes.actions.add
-            for update in self._updates:
-                add().update.CopyFrom(update)
+            for write in self._actions:
+                getattr(add(), _FIELDS[type(write)]).CopyFrom(write)
 
 
 def replies_to_group(reply: storage_pb2.Reply) -> Iterator[storage_pb2.Reply]:

@@ -113,6 +113,8 @@ class Coordinator:
     async def _claim(self, table: Table) -> Replayed | None:
         """Claim the token; `Replayed` if this request was committed in two phases before. Raises ApiError."""
         transaction, payload = self._identity.transaction, self._identity.payload
+        if await self._write_once(table, ledger.first_claim(transaction, payload, self._now_ms())) is None:
+            return None
         while self._superseded < ATTEMPTS_MAX:
             row = await self._write_once(table, ledger.claim(transaction, payload, self._now_ms()))
             if row is not None and not row.attempt and row.payload == payload:
@@ -129,10 +131,10 @@ class Coordinator:
             async with asyncio.timeout(FREE_SECONDS):
                 await self._write_once(table, ledger.add_claims(self._identity.transaction, self._identity.payload, -1))
 
-    async def _write_once(self, table: Table, update: storage_pb2.Update) -> Row | None:
+    async def _write_once(self, table: Table, write: storage_pb2.Put | storage_pb2.Update) -> Row | None:
         """The conflicting ledger row, if any. The operation id keeps the executor's retries from counting twice."""
         operation_id = int.from_bytes(self._context.random.bytes(8), "big") or 1
-        return row_in_the_way(await self._executor.call(ledger_call(table, update, operation_id)))
+        return row_in_the_way(await self._executor.call(ledger_call(table, write, operation_id)))
 
     async def _at_once(self, part: Part[TransactionAction]) -> Done | Replayed:
         operation = atomic_writes(
@@ -207,8 +209,10 @@ class Coordinator:
         outcome is unknown; no part may be notified then.
         """
         identity = self._identity
-        update = ledger.commit(identity.transaction, attempt, identity.payload, self._items, sizes, self._now_ms())
-        return row_in_the_way(await self._executor.call(ledger_call(table, update)))
+        row = (identity.transaction, attempt, identity.payload, self._items, sizes, self._now_ms())
+        if await self._write_once(table, ledger.first_commit(*row)) is None:
+            return None
+        return row_in_the_way(await self._executor.call(ledger_call(table, ledger.commit(*row))))
 
     async def _finish(self, attempt: bytes, items: Sequence[ItemLocation]) -> None:
         """Send the commit to every part. Raises ApiError on a timeout."""
