@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
 
 GATHER_SECONDS: Final = 0.05
+SMALL_PER_PASS: Final = 3
+PASSES_MAX: Final = 10
+"""With many busy partitions each has few entries. They take turns, but none waits for more passes than this."""
 BACKLOG: Final = 32
 """While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
 
@@ -22,6 +25,8 @@ class Applier:
     """Applies one replica at a time, yielding to the event loop in between."""
 
     def __init__(self) -> None:
+        self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first
+        self._passes = 0
         self._waiting: dict[HostedReplica, None] = {}
         self._urgent: dict[HostedReplica, None] = {}  # a subset of those
         self._wanted = asyncio.Event()
@@ -29,9 +34,8 @@ class Applier:
 
     def later(self, hosted: HostedReplica) -> None:
         """The replica has committed entries to apply, and more may come."""
-        self._waiting[hosted] = None
-        if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(GATHER_SECONDS, self._wanted.set)
+        self._gathering.setdefault(hosted, self._passes + PASSES_MAX)
+        self._arm()
 
     def soon(self, hosted: HostedReplica) -> None:
         """The replica has committed entries that something waits for."""
@@ -43,9 +47,6 @@ class Applier:
         while True:
             await self._wanted.wait()
             self._wanted.clear()
-            if self._timer is not None:
-                self._timer.cancel()
-                self._timer = None
             while self._waiting:
                 await asyncio.sleep(0)
                 self._apply(next(iter(self._waiting)))
@@ -53,7 +54,22 @@ class Applier:
                     for hosted in list(islice(self._urgent, BACKLOG)):
                         self._apply(hosted)
 
+    def _arm(self) -> None:
+        if self._timer is None and self._gathering:
+            self._timer = asyncio.get_running_loop().call_later(GATHER_SECONDS, self._take_due)
+
+    def _take_due(self) -> None:
+        self._timer = None
+        self._passes += 1
+        for rank, (hosted, last_pass) in enumerate(list(self._gathering.items())):
+            if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
+                del self._gathering[hosted]
+                self._waiting[hosted] = None
+        self._wanted.set()
+        self._arm()
+
     def _apply(self, hosted: HostedReplica) -> None:
         del self._waiting[hosted]
+        self._gathering.pop(hosted, None)
         self._urgent.pop(hosted, None)
         hosted.applying.flush()

@@ -9,6 +9,8 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.store import Store, StoreBroken
 
+SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
+
 
 class ApplyQueue:
     """Gathers entries, so that many share one store transaction, and keeps those that the store refuses."""
@@ -30,6 +32,11 @@ class ApplyQueue:
         self.entries: list[Entry] = []
         self.paused = False
         """Whether the store is full or broken."""
+
+    @property
+    def is_small(self) -> bool:
+        """Whether a store transaction's fixed cost would be a large part of applying these entries."""
+        return len(self.entries) < SMALL_ENTRIES and sum(len(entry.payload) for entry in self.entries) < SMALL_BYTES
 
     def flush(self) -> None:
         """Apply the entries, unless the queue is paused."""

@@ -92,6 +92,10 @@ class HostedReplica:
         is_whole = self.answers.left_up_to <= self.partition.applied.position
         return is_whole and self.replica.may_read(self._context.clock.boottime())
 
+    def holds_lease(self) -> bool:
+        """Whether this replica serves and no other can lead."""
+        return self.replica.may_read(self._context.clock.boottime())
+
     @property
     def out_of_space(self) -> bool:
         """Whether the log or the store takes no more writes."""

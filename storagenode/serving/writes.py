@@ -69,7 +69,7 @@ class WriteHandler:
             return False
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False
-        if hosted.may_read():
+        if hosted.holds_lease():  # nothing needs applying: the decision saw the writes in flight
             responder.write(decision.reply)
         else:
             # A reply without a log entry reveals the item's current state, so it needs the lease, like a strong read.

@@ -252,7 +252,7 @@ def refuse_without_a_lease() -> Iterator[None]:
         def write(
             self: WriteHandler, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder
         ) -> bool:
-            with patch.object(hosted, "may_read", lambda: True):
+            with patch.object(hosted, "holds_lease", lambda: True):
                 done: bool = original(self, hosted, request, responder)
                 return done
 
@@ -315,7 +315,7 @@ def read_what_is_applied_so_far() -> Iterator[None]:
         def handle(self: Dispatcher, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
             with (
                 patch.object(ApplyQueue, "flush", lambda _: None),
-                patch.object(hosted, "may_read", lambda: hosted.replica.may_read(hosted._context.clock.boottime())),
+                patch.object(hosted, "may_read", hosted.holds_lease),
             ):
                 done: bool = original(self, hosted, request, responder)
                 return done
