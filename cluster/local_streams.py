@@ -106,10 +106,12 @@ class LocalStream(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Split the received bytes into messages."""
         buffer = self._buffer
-        buffer += data
-        at, end = 0, len(buffer)
+        if buffer:
+            buffer += data
+        received = buffer or data  # whole messages need not pass through the buffer
+        at, end = 0, len(received)
         while end - at >= _LENGTH.size:
-            (length,) = _LENGTH.unpack_from(buffer, at)
+            (length,) = _LENGTH.unpack_from(received, at)
             begin = at + _LENGTH.size
             if length > self._message_bytes_max:
                 self.close()
@@ -117,10 +119,13 @@ class LocalStream(asyncio.Protocol):
             if end - begin < length:
                 break
             at = begin + length
-            self._messages.append(bytes(memoryview(buffer)[begin:at]))
+            self._messages.append(bytes(memoryview(received)[begin:at]))
             self._queued_bytes += length
-        if at:
+        if buffer:
             del buffer[:at]
+        elif at < end:
+            buffer += memoryview(data)[at:]
+        if at:
             _wake(self._receiver)
             if self._queued_bytes > QUEUED_BYTES_MAX and not self._paused and self._transport is not None:
                 self._paused = True

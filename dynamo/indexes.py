@@ -55,7 +55,9 @@ def check_put_size(table: Table, item: Item, size: int) -> None:
     """Raises ValidationException if an item of `size` bytes plus its local index entries exceeds the size limit. Its
     index keys must already be validated.
     """
-    if size + local_entries_size(table, item, size) > ITEM_SIZE_MAX:
+    if table.local_indexes:
+        size += local_entries_size(table, item, size)
+    if size > ITEM_SIZE_MAX:
         raise item_too_large()
 
 

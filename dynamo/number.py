@@ -83,6 +83,8 @@ def _is_normal(text: str) -> bool:
 
 def add(left: str, right: str) -> str:
     """The exact sum, normalised; ValidationException if it has more than 38 digits or is out of range."""
+    if len(left) + len(right) <= DIGITS_MAX and "." not in left and "." not in right:  # counters
+        return str(int(left) + int(right))
     return _computed(_exactly(_EXACT.add, left, right))
 
 

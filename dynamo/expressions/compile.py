@@ -358,7 +358,7 @@ def _check_value_names(values: Mapping[str, Any]) -> None:
 
 def _canonical_values(values: Mapping[str, Any]) -> list[AttributeValue]:
     try:
-        slots = [canonical_value(value) for value in values.values()]
+        slots = list(map(canonical_value, values.values()))
     except ApiError:
         for key, value in values.items():
             _check_value(key, value)

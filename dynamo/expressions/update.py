@@ -36,6 +36,9 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
     """
     # Errors are reported in this order: wrong types, invalid paths, missing attributes.
     results = [_result(action, item, values) for action in tree]
+    paths = tuple([action.path for action in tree])
+    if (changed := _with_top_level_values(item, paths, results)) is not None:
+        return UpdateResult(changed, paths)
     for action in tree:
         _check_place(action.path, item)
     for action, result in zip(tree, results, strict=True):
@@ -48,7 +51,18 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
             draft.put(action.path.steps, result)
         elif isinstance(action, Remove) or value_at(item, action.path.steps) is not None:
             draft.remove(action.path.steps)
-    return UpdateResult(draft.finish(), tuple([action.path for action in tree]))
+    return UpdateResult(draft.finish(), paths)
+
+
+def _with_top_level_values(item: Item, paths: Sequence[Path], results: Sequence[AttributeValue | None]) -> Item | None:
+    """The new item in the usual case, which needs no further checks: no path is nested and nothing is removed."""
+    changed = item.copy()
+    for index, result in enumerate(results):
+        steps = paths[index].steps
+        if result is None or len(steps) > 1:
+            return None
+        changed[str(steps[0])] = result
+    return changed
 
 
 def updated_old(before: Item, result: UpdateResult) -> Item:

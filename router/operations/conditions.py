@@ -29,9 +29,12 @@ def wire_update(row: bytes, key: Item, compiled: Compiled, body: dict[str, Any])
     update.key = row
     update.key_attributes = dump(key)
     update.tree = compiled.encoded_update
-    update.condition = compiled.encoded_condition
-    update.condition_return_old = body.get("ReturnValuesOnConditionCheckFailure") == "ALL_OLD"
-    update.return_values = body.get("ReturnValues", "NONE")
+    if condition := compiled.encoded_condition:
+        update.condition = condition
+    if body.get("ReturnValuesOnConditionCheckFailure") == "ALL_OLD":
+        update.condition_return_old = True
+    if "ReturnValues" in body:
+        update.return_values = body["ReturnValues"]
     if compiled.values:
         update.values = orjson.dumps(compiled.values)
     return update

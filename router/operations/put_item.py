@@ -42,13 +42,12 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
         validate_index_keys(table, item)
         check_put_size(table, item, size)
         key = row_key(table.keys, table.attribute_types, item)
-        put = storage_pb2.Put(
-            key=key,
-            item=dump(item),
-            size=size,
-            condition=wire_condition(compiled, body),
-            return_old=body.get("ReturnValues") == "ALL_OLD",
-        )
+        put = storage_pb2.Put()
+        put.key, put.item, put.size = key, dump(item), size
+        if (condition := wire_condition(compiled, body)) is not None:
+            put.condition.CopyFrom(condition)
+        if body.get("ReturnValues") == "ALL_OLD":
+            put.return_old = True
         call = Call(table, key, put, context.operation_id(), request_id=context.request_id)
         return Single(call, lambda reply: write_body(reply, body, table, item))
 

@@ -135,7 +135,7 @@ def _compile_string(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> S
     def check(value: Any) -> bool:
         if type(value) is not str:
             raise wrong_scalar(value, "String")
-        return all(test(value) for test, _ in tests) if tests else True
+        return not tests or _passes(tests, value)
 
     return Shape(name, "string", "class java.lang.String", check, _gatherer(tests, str), str)
 
@@ -148,7 +148,7 @@ def _compile_number(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> S
     def check(value: Any) -> bool:
         if type(value) is not int or not -(1 << bits) <= value < 1 << bits:
             raise wrong_scalar(value, java)
-        return all(test(value) for test, _ in tests)
+        return _passes(tests, value)
 
     return Shape(name, entry["type"], f"class java.lang.{java}", check, _gatherer(tests, str), str)
 
@@ -159,7 +159,7 @@ def _compile_double(_compiler: _Compiler, name: str, entry: dict[str, Any]) -> S
     def check(value: Any) -> bool:
         if type(value) is not float and type(value) is not int:
             raise wrong_scalar(value, "Double")
-        return all(test(value) for test, _ in tests)
+        return _passes(tests, value)
 
     return Shape(name, entry["type"], "class java.lang.Double", check, _gatherer(tests, str), str)
 
@@ -194,7 +194,7 @@ def _compile_list(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shap
     def check(value: Any) -> bool:
         if type(value) is not list:
             raise wrong_collection(value, java)
-        holds = all(test(value) for test, _ in tests)
+        holds = _passes(tests, value)
         for element in value:
             if element is None:
                 holds = False
@@ -231,7 +231,7 @@ def _compile_map(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape
     def check(value: Any) -> bool:
         if type(value) is not dict:
             raise wrong_collection(value, java) if type(value) is list else serialization("Unexpected field type")
-        holds = all(test(value) for test, _ in tests)
+        holds = _passes(tests, value)
         for element in value.values():
             if element is None:
                 holds = False
@@ -373,6 +373,13 @@ def _truncated(value: float) -> int | float:
 
 Test = tuple[Callable[[Any], bool], str]
 """A predicate, and its text."""
+
+
+def _passes(tests: list[Test], value: Any) -> bool:
+    for test, _ in tests:  # noqa: SIM110  a generator would take twice the time
+        if not test(value):
+            return False
+    return True
 
 
 def _nothing(_value: Any, _path: str, _errors: list[str]) -> None:
