@@ -11,6 +11,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 
 
 class Replica:
+    is_small = False
+
     def __init__(self, name: str, happened: list[str]) -> None:
         self._name = name
         self._happened = happened
@@ -63,13 +65,10 @@ def test_entries_gather_until_their_time_is_over_or_something_waits() -> None:
         await asyncio.sleep(GATHER_SECONDS * 0.5)
         applier.soon(second)
         await asyncio.sleep(GATHER_SECONDS * 0.1)
-        assert happened[2:] == ["first", "after first", "second", "after second"]
+        assert happened[2:] == ["second", "after second"]
 
-        applier.later(second)
-        await asyncio.sleep(GATHER_SECONDS * 0.9)
-        assert len(happened) == 6, "the time counts from the first of them"
-        await asyncio.sleep(GATHER_SECONDS * 0.2)
-        assert happened[6:] == ["second", "after second"]
+        await asyncio.sleep(GATHER_SECONDS * 0.5)
+        assert happened[4:] == ["first", "after first"]
         running.cancel()
 
     run_virtual(scenario())
@@ -82,11 +81,31 @@ def test_urgent_replicas_pass_a_backlog_without_starving_it() -> None:
         running = asyncio.create_task(applier.run())
         for _ in range(10 * BACKLOG):
             applier.later(cast(HostedReplica, Replica("follower", happened)))
+        applier._take_due()
         applier.soon(first)
         applier.soon(second)
         await asyncio.sleep(GATHER_SECONDS)
         assert happened[:3] == ["follower", "first", "second"]
         assert happened.count("follower") == 10 * BACKLOG
+        running.cancel()
+
+    run_virtual(scenario())
+
+
+def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
+    async def scenario() -> None:
+        happened: list[str] = []
+        applier, large, _ = _made(happened)
+        running = asyncio.create_task(applier.run())
+        for _ in range(100):
+            small = Replica("small", happened)
+            small.is_small = True
+            applier.later(small)
+        applier.later(large)
+        await asyncio.sleep(0.06)
+        assert (happened.count("small"), happened.count("first")) == (3, 1)
+        await asyncio.sleep(0.45)
+        assert happened.count("small") == 100
         running.cancel()
 
     run_virtual(scenario())

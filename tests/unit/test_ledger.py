@@ -41,13 +41,9 @@ class LedgerPartition:
         self._position += 1
         self._partition.apply([Entry(1, self._position, payload, NORMAL)])
 
-    def do(self, operation: storage_pb2.Update | storage_pb2.Delete) -> Row | None:
+    def do(self, operation: storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete) -> Row | None:
         """Write, and the row that was in the way, if any."""
-        request = storage_pb2.Request()
-        if isinstance(operation, storage_pb2.Update):
-            request.update.CopyFrom(operation)
-        else:
-            request.delete.CopyFrom(operation)
+        request = storage_pb2.Request(**{type(operation).__name__.lower(): operation})
         decision = self._partition.decide(request, NOW, self._position + 1)
         reply = storage_pb2.Reply()
         if isinstance(decision, Propose):
@@ -213,3 +209,19 @@ def test_a_claim_never_changes_a_decision():
     assert partition.commit(A).refused == {A}
     assert partition.commit(B) is None
     assert partition.do(ledger.claim(ONE, OTHER, NOW + 10**7)).attempt == B
+
+
+@pytest.mark.parametrize(
+    ("put", "update", "arguments"),
+    [
+        (ledger.first_commit, ledger.commit, (ONE, A, PAYLOAD, ITEMS, (5, 0), NOW)),
+        (ledger.first_claim, ledger.claim, (ONE, PAYLOAD, NOW)),
+    ],
+)
+def test_a_first_row_equals_the_updates_row_and_never_replaces_one(put, update, arguments) -> None:
+    by_put, by_update, refused = LedgerPartition(), LedgerPartition(), LedgerPartition()
+    assert by_put.do(put(*arguments)) is by_update.do(update(*arguments)) is None
+    assert by_put.row() == by_update.row()
+    refused.refuse()
+    assert refused.do(put(*arguments)) is not None
+    assert refused.row().refused == {A}

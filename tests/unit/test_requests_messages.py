@@ -68,15 +68,24 @@ def test_writes_that_want_more_than_sizes_travel_alone() -> None:
     with_index = msgspec.structs.replace(TABLE, local_indexes=(Index("i", KeySchema(("pk",), ("x",)), "ALL"),))
     others = [
         put("a", return_old=True),
-        put("b", condition=storage_pb2.Condition(tree=b"x")),
+        put("b", condition=storage_pb2.Condition(tree=b"x", return_old=True)),
         put("c", GROUP_BYTES_MAX + 1),
         update("f", return_values=storage_pb2.Update.ALL_NEW),
-        update("g", condition=b"x"),
+        update("g", condition=b"x", condition_return_old=True),
         storage_pb2.Delete(key=b"h"),
         storage_pb2.Delete(key=b"i"),
     ]
     requests = [*map(pending, others), pending(put("d"), of=with_index), pending(put("e"), of=with_index)]
-    assert len(parsed(message_of("c", requests, 1, 0.0)).requests) == len(requests)
+    for request in requests:
+        plain = pending(put("plain"), of=request.call.table)
+        assert len(parsed(message_of("c", [plain, request], 1, 0.0)).requests) == 2
+
+
+def test_conditional_writes_join_a_group_with_their_conditions() -> None:
+    writes = [put("a"), put("b", condition=storage_pb2.Condition(tree=b"x")), update("c", condition=b"y")]
+    batch = parsed(message_of("c", list(map(pending, writes)), 1, 0.0))
+    assert [group.count for group in batch.requests] == [3]
+    assert [getattr(each, each.WhichOneof("operation")) for each in requests_in(batch)] == writes
 
 
 def test_groups_are_no_larger_than_an_entry_should_be() -> None:
