@@ -25,7 +25,7 @@ import uvloop
 from bench.calls import prepare
 from bench.comparison import COMPARISON
 from bench.load import all_of, for_seconds, run
-from bench.requests import QUERY_PARTITIONS, Requests, create_table
+from bench.requests import ITEMS, QUERY_PARTITIONS, Requests, create_table, key_of
 from bench.server import cpu_seconds, started_cluster
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -39,10 +39,21 @@ def _query_index(made: Requests, dice: random.Random) -> bytes:
     return made.raw("Query", {"TableName": made.table, "IndexName": "index", **condition})
 
 
+def _put_record(made: Requests, dice: random.Random) -> bytes:
+    """An item of 20 small attributes, as applications write them."""
+    texts = {f"text{number}": {"S": dice.randbytes(8).hex()} for number in range(8)}
+    numbers = {f"number{number}": {"N": str(dice.randrange(10**6))} for number in range(5)}
+    others = {"price": {"N": "12.5"}, "paid": {"BOOL": True}, "tags": {"SS": ["new", "gift"]}}
+    nested = {"address": {"M": texts}, "history": {"L": list(numbers.values())}}
+    item = key_of(dice.randrange(ITEMS)) | texts | numbers | others | nested
+    return made.raw("PutItem", {"TableName": made.table, "Item": item})
+
+
 WORKLOADS = {
     "get": COMPARISON["get strong"],
     "query": COMPARISON["query of 20"],
     "put": COMPARISON["put 1 KB"],
+    "put-record": _put_record,
     "update": COMPARISON["update ADD"],
     "batch": COMPARISON["batch of 25"],
     "transaction": COMPARISON["transact 2"],
