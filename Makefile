@@ -79,8 +79,8 @@ generated: $(READY_TO_DEVELOP)     ## docs/configuration.md and deploy/kubernete
 clean:                             ## remove what the tools made; keeps data
 	tools/clean
 
-$(READY_TO_RUN): pyproject.toml
+$(READY_TO_RUN): pyproject.toml dynamo/_item_scan.c
 	tools/install run
 
-$(READY_TO_DEVELOP): pyproject.toml
+$(READY_TO_DEVELOP): pyproject.toml dynamo/_item_scan.c
 	tools/install develop

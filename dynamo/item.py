@@ -11,6 +11,7 @@ from typing import Any
 
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.item_scan import scan_item
 from trizone.dynamo.values import AttributeValue, Item
 
 ITEM_SIZE_MAX = 409_600
@@ -25,8 +26,8 @@ _ELEMENT_SIZE = 1
 
 def item_size(item: Item) -> int:
     """Bytes of all names and values."""
-    size = 0
-    for name, value in item.items():
+    size, rest = scan_item(item)
+    for name, value in rest.items():
         size += len(name) if name.isascii() else len(name.encode())
         text = value.get("S")
         if text is not None:  # the most frequent type, without a call

@@ -16,6 +16,7 @@ import orjson
 
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, request_validation, serialization, validation
+from trizone.dynamo.item_scan import scan_item
 
 AttributeValue: TypeAlias = dict[str, Any]
 """One tagged value, such as {"S": "x"} or {"M": {"a": {"N": "1"}}}."""
@@ -39,7 +40,10 @@ def canonical_item(raw: object) -> Item:
     """
     if type(raw) is not dict:
         raise _not_a_map(raw)
-    return _map(raw, 1)
+    _, rest = scan_item(raw)
+    if not rest or (canonical := _map(rest, 1)) is rest:
+        return raw
+    return raw | canonical
 
 
 def canonical_value(raw: object) -> AttributeValue:
@@ -219,11 +223,8 @@ def _map(raw: dict[str, Any], depth: int) -> Item:
     for name, value in raw.items():
         if not name or len(name) > _NAME_LENGTH_SAFE:
             check_attribute_name(name)
-        if type(value) is dict and len(value) == 1:
-            (kind,) = value
-            content = value[kind]
-            if kind == "S" and type(content) is str:  # the most frequent case, without a call
-                continue
+        if type(value) is dict and len(value) == 1 and type(value.get("S")) is str:
+            continue  # the most frequent case, without a call
         canonical = _value(value, depth)
         if canonical is not value:
             changed[name] = canonical
