@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from tests.property.membership_world import MembershipWorld
 from tests.property.replication_world import ViolationError
@@ -54,12 +55,12 @@ def takes_an_old_replicas_acknowledgement_for_its_successors(patch: pytest.Monke
     def step(self: Replica, message: Message, now: float) -> Effects:
         if not isinstance(message, Append):
             return original(self, message, now)
-        effects = original(self, replace(message, to=self.replica), now)
+        effects = original(self, structs.replace(message, to=self.replica), now)
         answers = tuple(
-            replace(answer, sender=message.to) if isinstance(answer, AppendReply) else answer
+            structs.replace(answer, sender=message.to) if isinstance(answer, AppendReply) else answer
             for answer in effects.send_after_flush
         )
-        return effects._replace(send_after_flush=answers)
+        return structs.replace(effects, send_after_flush=answers)
 
     patch.setattr(Replica, "step", step)
 

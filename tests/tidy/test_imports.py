@@ -14,7 +14,7 @@ SERVICES = {"router", "storagenode", "autoadmin", "replicator"}
 # What each package may import besides the standard library and itself.
 MAY_IMPORT = {
     "dynamo": {"isal", "msgspec", "orjson"},
-    "replication": set(),
+    "replication": {"msgspec"},
     "cluster": {
         "lmdb",
         "obstore",
