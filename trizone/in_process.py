@@ -13,7 +13,7 @@ import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Future
 from types import TracebackType
-from typing import Any, Self, TypeVar, get_type_hints
+from typing import Any, Literal, Self, TypeVar, get_type_hints
 
 import msgspec
 import uvloop
@@ -160,6 +160,15 @@ class Cluster:
         Raises ValueError for a wrong request, and RuntimeError if the split fails.
         """
         return self._command(lambda: self._services.split(table, at, partition=partition))
+
+    def set_throttling(self, table: str, switch: Literal["on", "off", "default"]) -> None:
+        """Turn a table's throughput limits on or off in `region`, as `trizone table throttle` does.
+
+        "default" follows the setting `throttling`. Raises ValueError for an unknown table or switch.
+        """
+        if switch not in ("on", "off", "default"):
+            raise ValueError(f'the switch is "on", "off" or "default", not {switch!r}')
+        self._command(lambda: self._services.set_throttling(table, switch))
 
     def reset(self) -> None:
         """Start over without tables, transaction tokens or faults. Endpoint and clients stay valid."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -34,8 +34,10 @@ from trizone.splitting import follow_job, start_split
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.throttle_switch import set_table_switch
 
 PAUSE_S = 0.002
+CATALOG_S = 3.0
 SEGMENT_BYTES = 4 << 20
 """Smaller than a real node's: a test writes little and wants to start at once."""
 
@@ -121,17 +123,34 @@ class Services:
 
     async def split(self, table: str, at: object = None, *, partition: int = 0) -> tuple[int, int]:
         """As `Cluster.split`."""
-        async with AsyncExitStack() as stack:
-            admin = AdminConnection(AdminClient(self._transport(stack), self._admin_addresses), self._cluster_id)
-            try:
-                job = await follow_job(admin, await start_split(admin, table, at, partition))
-            except ApiError as error:
-                raise ValueError(error.message) from None
+        async with self._admin_connection() as admin:
+            job = await follow_job(admin, await start_split(admin, table, at, partition))
         detail = job.details(SplitDetail)
         if job.state != "COMPLETED":
             raise RuntimeError(f"partition {detail.parent} did not split: {job.note}")
         await self.router.catalog.refresh()
         return detail.left, detail.right
+
+    async def set_throttling(self, table: str, switch: str) -> None:
+        """As `Cluster.set_throttling`."""
+        async with self._admin_connection() as admin:
+            await set_table_switch(admin, table, switch)
+            changed_at = (await admin.topology()).at
+        await self.router.catalog.refresh()
+        with suppress(TimeoutError):  # a node that is frozen or cut off follows later
+            async with asyncio.timeout(CATALOG_S):
+                for node in self.nodes:
+                    while node.settings.name in self._running and node.topology.at < changed_at:  # noqa: ASYNC110
+                        await asyncio.sleep(PAUSE_S)
+
+    @asynccontextmanager
+    async def _admin_connection(self) -> AsyncIterator[AdminConnection]:
+        """An ApiError in the block becomes a ValueError."""
+        async with AsyncExitStack() as stack:
+            try:
+                yield AdminConnection(AdminClient(self._transport(stack), self._admin_addresses), self._cluster_id)
+            except ApiError as error:
+                raise ValueError(error.message) from None
 
     async def add_router(self, **settings: Any) -> Router:
         """Start another router, on a port of its own."""

@@ -7,7 +7,8 @@ from botocore.config import Config
 
 from examples import hot_partition
 from tests.conformance.support import Http, connect
-from tests.conformance.test_throttling import create, error_of, item, units
+from tests.conformance.test_throttling import create, error_of, item, maximum, units
+from tests.integration.faults.programs import KEYS, NO_RETRIES, STREAM
 from tests.integration.launching import eventually, running
 from trizone import Cluster
 from trizone.__main__ import main
@@ -51,6 +52,31 @@ def test_throttling_is_switched_while_the_cluster_runs_and_stays_so_after_a_rest
         url = up.endpoint()
         assert trizone("throttling", *data) == f"Throttling: off\nTable {table}: on\n"
         becomes(400)
+
+
+def test_a_tables_switch_applies_at_once_in_one_region_and_spares_replication():
+    with Cluster(auto_admins=3, credentials=KEYS, other_regions=["eu-west-1"]) as cluster:
+        home, europe = (cluster.client(region=region, config=NO_RETRIES) for region in cluster.regions)
+        table = create(home, maximum(999, 1) | {"StreamSpecification": STREAM})
+        home.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": "eu-west-1"}}])
+        europe.get_waiter("table_exists").wait(TableName=table, WaiterConfig={"Delay": 0.05, "MaxAttempts": 600})
+
+        def refused(client, *keys):
+            return [bool(error_of(client.put_item, TableName=table, Item=item(key, 100))) for key in keys]
+
+        cluster.set_throttling(table, "on")
+        assert refused(home, "a", "a") == [False, True]
+        with cluster.faults_in("eu-west-1").cut_region():
+            europe.update_table(TableName=table, **maximum(998, 1))
+            assert refused(europe, "b", "c") == [False, False]
+        eventually(lambda: maximum(998, 1).items() <= home.describe_table(TableName=table)["Table"].items())
+        eventually(lambda: "Item" in home.get_item(TableName=table, Key={"p": {"S": "c"}}))
+        assert (refused(home, "a"), refused(europe, "b", "b")) == ([True], [False, False])
+        cluster.set_throttling(table, "default")
+        assert refused(home, "a", "a") == [False, False]
+        for arguments, problem in ((("missing", "on"), "no table 'missing'"), ((table, True), "not True")):
+            with pytest.raises(ValueError, match=problem):
+                cluster.set_throttling(*arguments)
 
 
 def samples(families, name):
