@@ -46,7 +46,6 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Admin/PutUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/DeleteUser": frozenset({AUTO_ADMIN, OPERATOR}),
     "Admin/Split": frozenset({OPERATOR}),
-    "Admin/ChangeRecord": _ASKING,
     "Admin/Usage": frozenset({STORAGE_NODE}),
     "Admin/": _CONTROL,
     "Faults/Watch": frozenset({ROUTER, STORAGE_NODE, REPLICATOR}),

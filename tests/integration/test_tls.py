@@ -16,9 +16,11 @@ from typing import Any
 import boto3
 import pytest
 
+from tests.conformance.test_throttling import create, item, units
 from tests.integration.launching import READY, Up, eventually, finished, running, status_of, trizone_command
 from tests.integration.test_launcher import create_table, found, put
 from tests.unit.certificates import Authority
+from trizone.__main__ import main
 from trizone.cluster.grpc_security import Security
 from trizone.cluster.grpc_transport import GrpcTransport
 from trizone.cluster.transport import TransportError
@@ -75,6 +77,22 @@ def test_it_serves_and_is_shown(client: Any, data: Path) -> None:
     assert {replica["role"] for partition in partitions for replica in partition["replicas"]} == {"leader", "follower"}
     listed = finished("user", "list", "--data", str(data))
     assert listed.returncode == 0, listed.stderr
+
+
+def test_throttling_hot_keys_and_jobs_work_with_certificates(client, data, capsys, monkeypatch):
+    def trizone(*arguments):
+        assert main([*arguments, "--data", str(data)]) == 0
+        return capsys.readouterr().out
+
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "any")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "any")
+    table = create(client, units(100, 100))
+    assert trizone("throttling", "dynamodb") == "Throttling: dynamodb\n"
+    assert trizone("table", "throttle", table, "on") == f"Throttling is on for table {table}.\n"
+    assert trizone("throttling", "off") == f"Throttling: off\nTable {table}: on\n"
+    client.put_item(TableName=table, Item=item(kilobytes=1))
+    eventually(lambda: "p=hot" in trizone("table", "hot", table))
+    assert trizone("jobs", "--json").strip() == "[]"
 
 
 def test_strangers_get_nothing_at_any_internal_port(client: Any, data: Path, tmp_path: Path) -> None:

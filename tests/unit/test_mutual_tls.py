@@ -311,3 +311,8 @@ def test_broken_files_do_not_replace_good_ones(authority: Authority, caplog: pyt
     fresh = authority.files("router")
     assert fresh == files
     assert credentials.refresh().serial == before.serial + 1
+
+
+def test_a_storage_node_cannot_start_jobs_change_throttling_or_set_faults():
+    methods = ("Admin/ChangeRecord", "Admin/UpdateTable", "Admin/HotKeys", "Faults/Command", "Admin/Usage")
+    assert [method for method in methods if may_call("storagenode", method)] == ["Admin/Usage"]

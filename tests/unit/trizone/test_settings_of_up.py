@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from trizone.cluster.settings import RouterSettings, StorageNodeSettings
 from trizone.composition import ProcessSpec, with_settings
-from trizone.data_directory import ProcessRecord
+from trizone.data_directory import DataDirectory, ProcessRecord
 from trizone.errors import CommandError
+from trizone.launcher import Launcher, found_or_founded
+from trizone.up_options import UpOptions
 
 
 def member(settings: RouterSettings | StorageNodeSettings) -> ProcessSpec:
@@ -42,3 +46,18 @@ def test_each_process_takes_the_settings_that_it_has() -> None:
 def test_what_is_no_setting_or_no_value_of_it_is_refused(name: str, value: str, sentence: str) -> None:
     with pytest.raises(CommandError, match=f"^{sentence}"):
         with_settings(ROUTER, {name: value})
+
+
+@pytest.mark.parametrize(
+    ("host", "settings", "faults"),
+    [("127.0.0.1", {}, "on"), ("0.0.0.0", {}, "off"), ("192.0.2.1", {}, "off"), ("0.0.0.0", {"faults": "on"}, "on")],
+)
+def test_faults_are_allowed_by_default_only_on_loopback(tmp_path, host, settings, faults):
+    directory, options = DataDirectory(tmp_path), UpOptions(tmp_path, host=host, settings=settings, container=True)
+    unbound = SimpleNamespace(getsockname=lambda: (host, 8000))
+    directory.lock()
+    try:
+        launcher = Launcher(directory, found_or_founded(directory, options), options, unbound)
+    finally:
+        directory.unlock()
+    assert {member.settings.faults for member in launcher._members} == {faults}
