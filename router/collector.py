@@ -23,6 +23,7 @@ class RouterMetrics(Collector):
         info.add_metric((router.region,), 1)
         yield info
         yield from router.requests.collect()
+        yield from router.faults.events.collect()
         refusals = CounterMetricFamily(
             "trizone_router_auth_refusals",
             "Requests that were refused, or with auth = warn would have been, for who sent them.",

@@ -14,6 +14,8 @@ from trizone.router.catalog import table_name
 SERVER_ERRORS: Final = ((500, "InternalServerError"), (503, "ServiceUnavailable"))
 ROWS_MAX: Final = 2_000
 """The limit on distinct (table, operation) labels. Further tables are counted under an empty name."""
+_THROTTLES: Final = (PROVISIONED_EXCEEDED, THROTTLING)
+_THROTTLED_BY_TABLE: Final = ("GetItem", "PutItem", "UpdateItem", "DeleteItem", "Query", "Scan")
 
 
 class RequestMetrics:
@@ -34,16 +36,19 @@ class RequestMetrics:
         if latency is None:
             latency = self._latencies[operation] = Histogram()
         latency.add(seconds)
-        of_table = self._named.get((table, operation)) or self._of_table(table if status == 200 else "", operation)
+        of_table = self._named.get((table, operation))
+        if of_table is None:
+            exists = status == 200 or (error in _THROTTLES and operation in _THROTTLED_BY_TABLE)
+            of_table = self._of_table(table if exists else "", operation)
         if status == 200:
             of_table[0] += 1
             of_table[1] += seconds
         else:
             of_table[2] += 1
-            of_table[3] += error in (PROVISIONED_EXCEEDED, THROTTLING)
+            of_table[3] += error in _THROTTLES
 
     def _of_table(self, table: str, operation: str) -> list[float]:
-        """A table's counters. They are created, up to the limit, once a success proves that the table exists."""
+        """A table's counters. They are created, up to the limit, once a response proves that the table exists."""
         if len(self._named) >= ROWS_MAX:
             table = ""
         of_table = self._tables.setdefault((table_name(table) if table else "", operation), [0, 0.0, 0, 0])

@@ -15,6 +15,7 @@ from trizone.cluster.faults.model import PATH, REQUEST_KINDS, Fault, FaultError,
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.catalog import RouterCatalog
+from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultyRequest
 from trizone.router.faults.shards import split_shards
@@ -33,6 +34,7 @@ class RouterFaults:
         self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Collection[str]
     ) -> None:
         self.active = False
+        self.events = InjectedEvents()
         self._agent = agent
         self._catalog = catalog
         self._executor = executor
@@ -45,10 +47,11 @@ class RouterFaults:
         faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in kinds}
         self._state = msgspec.structs.replace(state, faults=faults)
         self.active = bool(faults or state.iterators)
+        self.events.keep_only(self._catalog.find)
 
     def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Operation:
         """The operation under the active faults, for one request."""
-        return FaultyRequest(self._agent, self._state, operation, drop_reply).plan
+        return FaultyRequest(self._agent, self._state, self.events, operation, drop_reply).plan
 
     async def add(self, fault: Fault) -> Sequence[FaultStatus]:
         """Set a fault in the whole region. Returns its status."""

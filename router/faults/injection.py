@@ -14,12 +14,12 @@ from typing import Any, Final
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import CountHit, FaultState
 from trizone.cluster.faults.model import Fault, FaultError
-from trizone.cluster.throttle_wire import failure_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, internal, limit_exceeded, transaction_conflict, unavailable
 from trizone.dynamo.throttling import CAUSES, Throttle, ThrottledError, control_plane_throttled, parse_reason
 from trizone.router.context import RequestContext
 from trizone.router.faults import batches
+from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.matching import (
     BATCHES,
     ITEM_OPERATIONS,
@@ -32,7 +32,7 @@ from trizone.router.faults.matching import (
 from trizone.router.gateway import Operation
 from trizone.router.plan import Plan, StalePlanError, Work, carry_out
 from trizone.router.streams import expired_iterator
-from trizone.router.transactions.requests import canceled, reason_of
+from trizone.router.transactions.requests import canceled, reason_of, throttle_failure
 
 COUNT_SECONDS: Final = 10.0
 _FAILURES: Final = ("throttle", "unprocessed", "conflict", "internal-error", "expired-iterator")
@@ -42,11 +42,18 @@ class FaultyRequest:
     """One request that arrived while faults were set. It counts once, even if the gateway plans it again."""
 
     def __init__(
-        self, agent: FaultAgent, state: FaultState, operation: Operation, drop_reply: Callable[[], None]
+        self,
+        agent: FaultAgent,
+        state: FaultState,
+        events: InjectedEvents,
+        operation: Operation,
+        drop_reply: Callable[[], None],
     ) -> None:
         self._agent = agent
         self._faults = state.faults
         self._expired = state.iterators
+        self._events = events
+        self._is_counted = False
         self._iterator = ""
         self._operation = operation
         self._drop_reply = drop_reply
@@ -107,7 +114,11 @@ class FaultyRequest:
         if fault.kind == "internal-error" or operation not in ITEM_OPERATIONS:
             raise _request_error(fault, operation)
         errors = {at: _member_error(fault, members[at], context) for at in affected(fault, operation, members)}
-        if operation in TRANSACTIONS:
+        if not self._is_counted:
+            self._is_counted = True
+            for at, error in errors.items():
+                self._events.count(members[at].table, error)
+        if operation in TRANSACTIONS and (len(members) > 1 or fault.kind == "conflict"):
             raise canceled(len(members), {at: reason_of(_failure(error)) for at, error in errors.items()})
         if operation not in BATCHES or (len(errors) == len(members) and operation != "BatchExecuteStatement"):
             raise errors[0]
@@ -142,7 +153,7 @@ def _member_error(fault: Fault, member: RequestMember, context: RequestContext) 
 
 
 def _failure(error: ApiError) -> storage_pb2.Failure:
-    """The error as a storage node would send it."""
+    """The error of one action of a transaction."""
     if isinstance(error, ThrottledError):
-        return failure_of(error.throttle)
+        return throttle_failure(error)
     return storage_pb2.Failure(type=error.type, message=error.message)

@@ -140,7 +140,7 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
         if (throttled := _throttle_of(result)) is not None:
             if count == 1:
                 return throttled
-            failures.update((member.index, _as_reason(throttled)) for member in part.members)
+            failures.update((member.index, throttle_failure(throttled)) for member in part.members)
             continue
         if not isinstance(result, ApiError) and result.HasField("failure"):
             # An earlier try executed it, and its result is no longer stored.
@@ -181,7 +181,7 @@ def _throttle_of(result: storage_pb2.Reply | ApiError) -> ThrottledError | None:
     return error_of(result.failure) if result.HasField("failure") and result.failure.throttle else None
 
 
-def _as_reason(error: ThrottledError) -> storage_pb2.Failure:
+def throttle_failure(error: ThrottledError) -> storage_pb2.Failure:
     """In `CancellationReasons` every throttling text ends with a full stop (API reference)."""
     return storage_pb2.Failure(type=error.type, message=error.message.removesuffix(".") + ".")
 
@@ -234,7 +234,7 @@ def throttled_reads(parts: Sequence[Part[Read]], results: Sequence[storage_pb2.R
         if (throttled := _throttle_of(result)) is not None:
             if count == 1:
                 return throttled
-            failures.update((member.index, _as_reason(throttled)) for member in part.members)
+            failures.update((member.index, throttle_failure(throttled)) for member in part.members)
     return _canceled(count, failures) if failures else None
 
 

@@ -68,7 +68,8 @@ TABLE = Board(
                     (
                         Query(
                             "sum by (direction, cause, index)"
-                            f" (rate(trizone_storagenode_table_throttle_events_total{_OF_TABLE}[$__rate_interval]))"
+                            f" (rate(trizone_storagenode_table_throttle_events_total{_OF_TABLE}[$__rate_interval])"
+                            f" or rate(trizone_router_injected_throttle_events_total{_OF_TABLE}[$__rate_interval]))"
                             " or on () vector(0)",
                             "{{direction}} {{cause}} {{index}}",
                         ),
@@ -120,7 +121,14 @@ TABLE = Board(
                 Panel(
                     "Transaction conflicts",
                     "Writes per second that met an item held by a transaction (TransactionConflict).",
-                    (Query(_table_rate("transaction_conflicts"), "{{index}}"),),
+                    (
+                        Query(_table_rate("transaction_conflicts"), "{{index}}"),
+                        Query(
+                            f"sum(rate(trizone_router_injected_conflicts_total{_OF_TABLE}[$__rate_interval]))"
+                            " or on () vector(0)",
+                            "injected",
+                        ),
+                    ),
                 ),
                 Panel(
                     "Expired items",
