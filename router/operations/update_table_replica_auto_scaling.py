@@ -10,7 +10,7 @@ from trizone.dynamo.scaling import capacity_owner, with_target
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.scaling.names import metric_name, resource_id
+from trizone.router.scaling.names import ROLE, metric_name, resource_id
 from trizone.router.scaling.replica_settings import describe_auto_scaling, find_replicated_table
 from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_policy
 from trizone.router.tables.replicas import is_replica, with_shared_changes
@@ -30,6 +30,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             raise _failure("ValidationException", table, "At least one auto scaling update is required.")
         changed, now = table, context.clock.wall()
         for dimension, update in updates:
+            _check_role(update, context)
             changed = with_target(changed, dimension, _target(changed, dimension, update, now))
         return with_shared_changes(table, changed, now)
 
@@ -54,6 +55,19 @@ def _index_name(update: dict[str, Any]) -> str:
     if "IndexName" not in update:
         raise validation("An update of a global secondary index requires its IndexName")
     return str(update["IndexName"])
+
+
+def _check_role(update: dict[str, Any], context: RequestContext) -> None:
+    """DynamoDB registers the target under its replication role, which may pass only the service-linked role."""
+    role = update.get("AutoScalingRoleArn")
+    if role is None or role.endswith(f"/{ROLE}") or update.get("AutoScalingDisabled"):
+        return
+    caller = f"arn:aws:sts::{context.account_id}:assumed-role/AWSServiceRoleForDynamoDBReplication/trizone"
+    raise validation(
+        f"User: {caller} is not authorized to perform: iam:PassRole on resource: {role} because no identity-based "
+        "policy allows the iam:PassRole action (Service: AWSApplicationAutoScaling; Status Code: 400; "
+        f"Error Code: AccessDeniedException; Request ID: {context.request_id}; Proxy: null)"
+    )
 
 
 def _target(table: Table, dimension: ScalingDimension, update: dict[str, Any], now: float) -> ScalableTarget | None:

@@ -164,6 +164,13 @@ def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east
     refused("ResourceNotFound", change, **reads("sa-east-1", update(1)))
     refused("'MaximumUnits', 'ScalingPolicyUpdate' are required", change, **reads(WEST, {"MinimumUnits": 1}))
 
+    change(**reads(EAST, update(2)))
+    linked_role, own_role = settings()[EAST]["AutoScalingRoleArn"], "arn:aws:iam::000000000000:role/scaler"
+    change(**reads(EAST, {**update(3), "AutoScalingRoleArn": linked_role}))
+    denial = f"iam:PassRole on resource: {own_role}"
+    refused(denial, change, **reads(EAST, {**update(4), "AutoScalingRoleArn": own_role}))
+    assert settings()[EAST]["MinimumUnits"] == 3
+
 
 def test_a_replica_keeps_its_read_override(regions, east, table):
     west = regions.client(WEST)
