@@ -10,6 +10,7 @@ from typing import Final
 
 from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions, Rows
 from trizone.router.formats.streams import NOT_UTF8, is_decoded, peek_lines
+from trizone.router.formats.typed_csv import Column, parse_header, parse_item
 
 DELIMITERS: Final = ",;\t|: "
 HEADER_LINES_MAX: Final = 20
@@ -26,6 +27,7 @@ def csv_rows(lines: Iterator[str], options: ReadOptions) -> Rows:
         padded = any(0 < each.count(delimiter) == each.count(delimiter + " ") for each in start[skipped : skipped + 1])
         lines = islice(lines, skipped, None)
     names = _checked(options.header)
+    columns: list[Column] = []
     for line, cells in _records(_Lines(lines, skipped), delimiter, padded):
         if isinstance(cells, csv.Error):
             yield FileRow(line, error=f"The row is not valid CSV: {cells}", malformed=True)
@@ -33,17 +35,23 @@ def csv_rows(lines: Iterator[str], options: ReadOptions) -> Rows:
             yield None
         elif not names:
             names = _checked([cell.strip() for cell in cells] if options.lenient else cells)
+            columns = parse_header(names) if options.lenient and not set(options.keys) & set(names) else []
         elif not is_decoded(text):
             yield FileRow(line, error=NOT_UTF8)
         elif options.lenient and cells == names and len(names) > 1:
             yield FileRow(line, error="The row repeats the header")
         else:
-            yield _row(line, names, cells, options)
+            yield _row(line, names, columns, cells, options)
 
 
-def _row(line: int, names: list[str], cells: list[str], options: ReadOptions) -> FileRow:
+def _row(line: int, names: list[str], columns: list[Column], cells: list[str], options: ReadOptions) -> FileRow:
     if any(cells[len(names) :]) or any(names[len(cells) :]):
         return FileRow(line, error=f"The header has {len(names)} columns, and the row has {len(cells)}")
+    if columns:
+        try:
+            return FileRow(line, parse_item(columns, cells))
+        except ValueError as error:
+            return FileRow(line, error=str(error))
     types = options.types
     item = {name: {types.get(name, "S"): cell} for name, cell in zip(names, cells, strict=False) if cell}
     return FileRow(line, error="The row has a value in a column without a name") if "" in item else FileRow(line, item)
@@ -66,7 +74,7 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
     for delimiters in [options.delimiter] if options.delimiter else [DELIMITERS[:4], DELIMITERS[4:]]:
         for at in filled:
             headers = {each: next(csv.reader(lines[at:], delimiter=each, skipinitialspace=True)) for each in delimiters}
-            fitting = [each for each in delimiters if {name.strip() for name in headers[each]} >= set(options.keys)]
+            fitting = [each for each in delimiters if _attributes(headers[each]) >= set(options.keys)]
             if fitting:
                 return at, max(fitting, key=lambda each: len(headers[each]))
     first = lines[filled[0]].strip()[:200]
@@ -74,6 +82,11 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
         raise FileError(NOT_UTF8)
     keys = ", ".join(options.keys)
     raise FileError(f"No header names the key columns ({keys}), which are case-sensitive; the first line is {first!r}")
+
+
+def _attributes(header: list[str]) -> set[str]:
+    names = [cell.strip() for cell in header]
+    return {*names, *(name for name, _ in parse_header(names))}
 
 
 class _Lines:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 import orjson
 
-from trizone.dynamo.values import AttributeValue
+from trizone.router.formats.plain_json import ExactNumber, typed_value
 from trizone.router.formats.rows import FileError, FileRow, ReadOptions, Rows, is_change, row_of
 from trizone.router.formats.streams import NOT_UTF8, is_decoded, peek_lines
 
@@ -24,11 +24,7 @@ _SPACE = re.compile(r"[\s,]*")
 _SCAN_MEMBERS = {"Items", "Count", "ScannedCount", "ConsumedCapacity", "LastEvaluatedKey", "NextToken"}
 
 
-class _Number(str):
-    """A JSON number as it was written: a float would lose digits."""
-
-
-_exact = json.JSONDecoder(parse_float=_Number, parse_int=_Number, parse_constant=_Number)
+_exact = json.JSONDecoder(parse_float=ExactNumber, parse_int=ExactNumber, parse_constant=ExactNumber)
 
 
 def json_rows(lines: Iterator[str], options: ReadOptions) -> Rows:
@@ -64,24 +60,9 @@ def _row(line: int, text: str, options: ReadOptions) -> FileRow:
     if all(type(record.get(name)) is dict for name in options.keys[:1] or record):
         return FileRow(line, record)
     try:
-        return FileRow(line, _tagged(_exact.decode(text))["M"])
+        return FileRow(line, typed_value(_exact.decode(text), tags=False)["M"])
     except RecursionError:
         return FileRow(line, error="The value is nested too deeply")
-
-
-def _tagged(value: Any) -> AttributeValue:
-    match value:
-        case _Number():
-            return {"N": str(value)}
-        case str():
-            return {"S": value}
-        case bool():
-            return {"BOOL": value}
-        case list():
-            return {"L": [_tagged(each) for each in value]}
-        case dict():
-            return {"M": {name: _tagged(each) for name, each in value.items()}}
-    return {"NULL": True}
 
 
 def _joined(lines: Iterator[str]) -> str:

@@ -1,0 +1,102 @@
+"""Converts between attribute values and plain JSON without loss.
+
+Numbers keep their digits. Types that JSON lacks are tagged objects, such as {"$SS": ["a"]} and {"$B": "AQ=="}, and
+{"$M": …} wraps a map that looks like one of those.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import Any, Final
+
+from trizone.dynamo.values import AttributeValue
+
+_TAGS: Final = frozenset({"$B", "$SS", "$NS", "$BS", "$M"})
+
+
+class ExactNumber(str):
+    """A JSON number as it was written: a float would lose digits."""
+
+
+def plain_text(value: AttributeValue, indent: str | None = None) -> str:
+    """On one line, or with `indent` ("" at the top) on a line for each member."""
+    ((kind, content),) = value.items()
+    inner = None if indent is None else indent + "  "
+    match kind:
+        case "N":
+            return str(content)
+        case "NULL":
+            return "null"
+        case "S" | "BOOL":
+            return _quoted(content)
+        case "L":
+            return _enclosed("[]", [plain_text(each, inner) for each in content], indent)
+        case "M":
+            members = [f"{_quoted(name)}: {plain_text(each, inner)}" for name, each in content.items()]
+            text = _enclosed("{}", members, indent)
+            return f'{{"$M": {text}}}' if _is_tagged(content) else text
+    return f'{{"${kind}": {_enclosed("[]", content, None) if kind == "NS" else _quoted(content)}}}'
+
+
+def parse_plain(text: str) -> AttributeValue:
+    """The value, not validated yet. Raises ValueError."""
+    try:
+        return typed_value(parse_exact(text), tags=True)
+    except RecursionError:
+        raise ValueError("The value is nested too deeply") from None
+
+
+def parse_exact(text: str) -> Any:
+    """JSON whose numbers stay strings. Raises ValueError, also if an object repeats a name."""
+    try:
+        return json.loads(
+            text,
+            parse_float=ExactNumber,
+            parse_int=ExactNumber,
+            parse_constant=ExactNumber,
+            object_pairs_hook=_distinct,
+        )
+    except json.JSONDecodeError as error:
+        raise ValueError(f"Invalid JSON at line {error.lineno}, column {error.colno}: {error.msg}") from None
+    except RecursionError:
+        raise ValueError("The value is nested too deeply") from None
+
+
+def _distinct(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    if len(members := dict(pairs)) < len(pairs):
+        raise ValueError(f"The name {Counter(name for name, _ in pairs).most_common(1)[0][0]!r} appears twice")
+    return members
+
+
+def typed_value(value: Any, *, tags: bool) -> AttributeValue:
+    """Decoded JSON as an attribute value. Without `tags`, every object is a map."""
+    match value:
+        case ExactNumber():
+            return {"N": str(value)}
+        case str():
+            return {"S": value}
+        case bool():
+            return {"BOOL": value}
+        case list():
+            return {"L": [typed_value(each, tags=tags) for each in value]}
+        case dict():
+            tag, content = next(iter(value.items())) if tags and _is_tagged(value) else ("$M", value)
+            if tag == "$M" and isinstance(content, dict):
+                return {"M": {name: typed_value(each, tags=tags) for name, each in content.items()}}
+            return {tag[1:]: json.loads(json.dumps(content))}  # numbers become ordinary strings
+    return {"NULL": True}
+
+
+def _is_tagged(members: dict[str, Any]) -> bool:
+    return len(members) == 1 and members.keys() <= _TAGS
+
+
+def _quoted(content: object) -> str:
+    return json.dumps(content, ensure_ascii=False)
+
+
+def _enclosed(brackets: str, parts: list[str], indent: str | None) -> str:
+    if indent is None or not parts:
+        return brackets[0] + ", ".join(parts) + brackets[1]
+    return brackets[0] + ",".join(f"\n{indent}  {part}" for part in parts) + f"\n{indent}{brackets[1]}"
