@@ -8,6 +8,7 @@ import msgspec
 
 PATH = "/trizone/hot/"
 """The table's name follows."""
+CAPACITY_STEP_SECONDS = 10
 
 
 class HotKey(msgspec.Struct, frozen=True):
@@ -31,3 +32,6 @@ class HotKeys(msgspec.Struct, frozen=True):
     items: list[HotKey]
     throttled_partition_keys: list[HotKey]
     throttled_items: list[HotKey]
+    consumed: list[tuple[float, float]] = []
+    """Read and write units a second, for each of the last 30 steps of `CAPACITY_STEP_SECONDS`, oldest first."""
+    refused: list[tuple[float, float]] = []

@@ -52,6 +52,8 @@ class HotKeyReader:
             await self._resolve(table, reply.items, items=True),
             await self._resolve(table, reply.throttled_collections, items=False),
             await self._resolve(table, reply.throttled_items, items=True),
+            [(round(step.read, 2), round(step.write, 2)) for step in reply.consumed],
+            [(round(step.read, 2), round(step.write, 2)) for step in reply.refused],
         )
 
     async def _resolve(self, table: Table, hot: admission_pb2.Samples, *, items: bool) -> list[HotKey]:

@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from trizone.autoadmin.admission.budgets import Budgets
-from trizone.autoadmin.admission.consumption import Consumption
+from trizone.autoadmin.admission.consumption import Consumption, Rates
 from trizone.autoadmin.admission.loads import Loads
 from trizone.autoadmin.executor import Control
 from trizone.cluster.clock import Clock
+from trizone.cluster.hot_keys import CAPACITY_STEP_SECONDS
 from trizone.cluster.load import Weights
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import admission_pb2
@@ -34,6 +35,8 @@ class Admission:
         self._budgets = Budgets()
         self.loads = Loads()
         self.consumption = Consumption(self._expired_at)
+        self._recently_consumed = Consumption(self._expired_at, CAPACITY_STEP_SECONDS)
+        self._recently_refused = Consumption(self._expired_at, CAPACITY_STEP_SECONDS)
 
     async def usage(self, message: bytes) -> bytes:
         """Admin/Usage."""
@@ -44,6 +47,8 @@ class Admission:
         for usage in report.partitions:
             self.loads.add(usage, now)
             self.consumption.add(usage.table, usage.read.consumed, usage.write.consumed, now)
+            self._recently_consumed.add(usage.table, usage.read.consumed, usage.write.consumed, now)
+            self._recently_refused.add(usage.table, usage.read.refused, usage.write.refused, now)
         budgets = [self._budgets.grant(report.node, bucket, now) for bucket in report.buckets]
         return admission_pb2.UsageReply(budgets=budgets).SerializeToString()
 
@@ -60,6 +65,8 @@ class Admission:
             items=_hottest((load.items, load.traffic) for load in loads),
             throttled_collections=_hottest((load.throttled_collections, 1.0) for load in loads),
             throttled_items=_hottest((load.throttled_items, 1.0) for load in loads),
+            consumed=_unit_rates(self._recently_consumed.minutes(request.table, now)),
+            refused=_unit_rates(self._recently_refused.minutes(request.table, now)),
             traffic=sum(load.traffic for load in loads),
         ).SerializeToString()
 
@@ -74,7 +81,12 @@ class Admission:
             self._expired_at = now
             self._budgets.expire(now)
             self.loads.expire(now)
-            self.consumption.keep_only(self._control.topology.tables)
+            for each in (self.consumption, self._recently_consumed, self._recently_refused):
+                each.keep_only(self._control.topology.tables)
+
+
+def _unit_rates(steps: Iterable[Rates]) -> list[admission_pb2.UnitRates]:
+    return [admission_pb2.UnitRates(read=read, write=write) for read, write in steps]
 
 
 def _hottest(partitions: Iterable[tuple[Weights, float]]) -> admission_pb2.Samples:

@@ -95,7 +95,7 @@ class HotKeysRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., table: _Optional[int] = ...) -> None: ...
 
 class HotKeysReply(_message.Message):
-    __slots__ = ("collections", "items", "throttled_collections", "throttled_items", "traffic", "not_leader", "leader")
+    __slots__ = ("collections", "items", "throttled_collections", "throttled_items", "traffic", "not_leader", "leader", "consumed", "refused")
     COLLECTIONS_FIELD_NUMBER: _ClassVar[int]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     THROTTLED_COLLECTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +103,8 @@ class HotKeysReply(_message.Message):
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     NOT_LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
+    CONSUMED_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
     collections: Samples
     items: Samples
     throttled_collections: Samples
@@ -110,4 +112,14 @@ class HotKeysReply(_message.Message):
     traffic: float
     not_leader: bool
     leader: str
-    def __init__(self, collections: _Optional[_Union[Samples, _Mapping]] = ..., items: _Optional[_Union[Samples, _Mapping]] = ..., throttled_collections: _Optional[_Union[Samples, _Mapping]] = ..., throttled_items: _Optional[_Union[Samples, _Mapping]] = ..., traffic: _Optional[float] = ..., not_leader: bool = ..., leader: _Optional[str] = ...) -> None: ...
+    consumed: _containers.RepeatedCompositeFieldContainer[UnitRates]
+    refused: _containers.RepeatedCompositeFieldContainer[UnitRates]
+    def __init__(self, collections: _Optional[_Union[Samples, _Mapping]] = ..., items: _Optional[_Union[Samples, _Mapping]] = ..., throttled_collections: _Optional[_Union[Samples, _Mapping]] = ..., throttled_items: _Optional[_Union[Samples, _Mapping]] = ..., traffic: _Optional[float] = ..., not_leader: bool = ..., leader: _Optional[str] = ..., consumed: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ..., refused: _Optional[_Iterable[_Union[UnitRates, _Mapping]]] = ...) -> None: ...
+
+class UnitRates(_message.Message):
+    __slots__ = ("read", "write")
+    READ_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    read: float
+    write: float
+    def __init__(self, read: _Optional[float] = ..., write: _Optional[float] = ...) -> None: ...
