@@ -9,7 +9,17 @@ from typing import Any
 import msgspec
 
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.survey import PATH, REGIONS_PATH, ReplicatorSurvey, Survey, survey_replicators, take_survey
+from trizone.cluster.survey import (
+    ANSWER_S,
+    PATH,
+    QUICK_ANSWER_S,
+    QUICK_PATH,
+    REGIONS_PATH,
+    ReplicatorSurvey,
+    Survey,
+    survey_replicators,
+    take_survey,
+)
 from trizone.cluster.transport import Transport
 from trizone.router.catalog import RouterCatalog
 
@@ -19,14 +29,18 @@ def status_pages(
 ) -> dict[bytes, Callable[[], Awaitable[bytes]]]:
     """The pages by path."""
 
-    async def cluster() -> Survey:
+    async def cluster(answer_s: float = ANSWER_S) -> Survey:
         nodes = {node.address for node in catalog.topology.nodes.values()}
-        return await take_survey(transport, settings.cluster_id, settings.region, settings.auto_admins, nodes)
+        return await take_survey(transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, answer_s)
 
     async def regions() -> ReplicatorSurvey:
         return await survey_replicators(transport, settings.cluster_id, settings.region, settings.replicators)
 
-    return {PATH.encode(): _Page(cluster).body, REGIONS_PATH.encode(): _Page(regions).body}
+    return {
+        PATH.encode(): _Page(cluster).body,
+        QUICK_PATH.encode(): _Page(lambda: cluster(QUICK_ANSWER_S)).body,
+        REGIONS_PATH.encode(): _Page(regions).body,
+    }
 
 
 class _Page:
