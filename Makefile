@@ -4,12 +4,14 @@
 .PHONY: help up test test-full lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated clean
 
 READY_TO_RUN := .venv/.ready-to-run
+READY_FOR_CONSOLE := .venv/.ready-for-console
+READY_FOR_UP := $(if $(findstring --console,$(ARGS)),$(READY_FOR_CONSOLE),$(READY_TO_RUN))
 READY_TO_DEVELOP := .venv/.ready-to-develop
 
 help:                              ## this list
 	@tools/help $(MAKEFILE_LIST)
 
-up: $(READY_TO_RUN)                ## start a cluster on this machine and stay in the foreground
+up: $(READY_FOR_UP)                ## start a cluster on this machine and stay in the foreground
 	@.venv/bin/trizone up $(ARGS)
 
 test: $(READY_TO_DEVELOP)          ## what must pass before a commit: all tests but the slow ones
@@ -81,6 +83,9 @@ clean:                             ## remove what the tools made; keeps data
 
 $(READY_TO_RUN): pyproject.toml dynamo/_item_scan.c
 	tools/install run
+
+$(READY_FOR_CONSOLE): pyproject.toml dynamo/_item_scan.c
+	tools/install console
 
 $(READY_TO_DEVELOP): pyproject.toml dynamo/_item_scan.c
 	tools/install develop

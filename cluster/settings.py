@@ -232,6 +232,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """The address for clients. All routers of a machine may share it."""
     own_listen: Address = "127.0.0.1:0"
     """A second address for clients, which reaches only this router."""
+    console_url: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The console's address, to which the router's page for browsers links. `trizone up --console` sets it."""
     https_certificate: str = ""
     """File with the certificate chain for clients (PEM). Needs `https_key`. Empty: plain HTTP."""
     https_key: str = ""

@@ -150,7 +150,7 @@ class Gateway:
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
             else:
-                respond(plain_response(received, request_id))
+                respond(plain_response(received, request_id, self._settings.console_url if self._settings else ""))
             return
         journey = _RequestHandler(self, request_id, self._clock.boottime(), respond)
         try:

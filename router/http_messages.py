@@ -11,9 +11,11 @@ import orjson
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.throttling import ThrottledError
+from trizone.router.landing_page import is_browser, landing_page
 from trizone.router.tables.table_description import table_arn
 
 JSON = b"application/x-amz-json-1.0"
+HTML = b"text/html; charset=utf-8"
 TEXT = b"text/plain"
 NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
 
@@ -75,9 +77,11 @@ def error_body(error: ApiError, region: str = "us-east-1", account_id: str = DEF
     return orjson.dumps(body)
 
 
-def plain_response(received: HttpRequest, request_id: str) -> HttpResponse:
+def plain_response(received: HttpRequest, request_id: str, console_url: str = "") -> HttpResponse:
     """Handle methods other than POST: the health check, an empty body for a CORS preflight, or an error."""
     if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
+        if is_browser(received.headers):
+            return HttpResponse(200, landing_page(received.headers, console_url), request_id, HTML)
         return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT)
     if received.method == b"OPTIONS" and b"origin" in received.headers:
         return HttpResponse(200, b"", request_id, TEXT)

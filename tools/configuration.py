@@ -30,6 +30,7 @@ SERVICES = {
 SIZES = ((1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 
 EXAMPLES: dict[str, object] = {
+    "console_url": "http://127.0.0.1:8100",
     "cluster_id": "orders-test",
     "join_token": "use-a-random-secret",
     "regions_token": "use-another-secret",

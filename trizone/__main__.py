@@ -12,6 +12,7 @@ from importlib.metadata import PackageNotFoundError, version
 
 from trizone.arguments import Parser
 from trizone.cluster_commands import add_commands
+from trizone.console.commands import add_console_command
 from trizone.errors import CommandError
 from trizone.fault_commands import add_fault_commands
 from trizone.node_commands import add_node_commands
@@ -36,6 +37,7 @@ def parser() -> argparse.ArgumentParser:
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=Parser)
 
     add_up_commands(commands)
+    add_console_command(commands)
     add_status_commands(commands)
     add_table_commands(commands)
     add_throttling_command(commands)

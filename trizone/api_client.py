@@ -23,14 +23,22 @@ from trizone.terminal import printable
 
 TIMEOUT_S: Final = 40.0
 RETRIES_MAX: Final = 8
+STREAM_OPERATIONS: Final = ("ListStreams", "DescribeStream", "GetShardIterator", "GetRecords")
 _THROTTLED: Final = ("ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded")
-_UNSIGNED: Final = ("MissingAuthenticationTokenException", "UnrecognizedClientException", "InvalidSignatureException")
+UNSIGNED: Final = ("MissingAuthenticationTokenException", "UnrecognizedClientException", "InvalidSignatureException")
 
 
 class ApiClient:
-    """Keeps its connections open, and may be used by several threads."""
+    """Keeps its connections open, and may be used by several threads.
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    An `interactive` client reports throttling at once, and retries once, which replaces a connection that timed out.
+    """
+
+    def __init__(
+        self, endpoint: Endpoint, environment: Mapping[str, str] = os.environ, *, interactive: bool = False
+    ) -> None:
+        self._environment = environment
+        self._interactive = interactive
         self._endpoint = endpoint
         self._idle: deque[http.client.HTTPConnection] = deque()
         self._closed = threading.Event()
@@ -43,7 +51,7 @@ class ApiClient:
         """The response's body. Outages are retried a few times, and throttling without limit. Raises ApiError."""
         headers = {
             "content-type": "application/x-amz-json-1.0",
-            "x-amz-target": f"DynamoDB_20120810.{operation}",
+            "x-amz-target": f"DynamoDB{'Streams' if operation in STREAM_OPERATIONS else ''}_20120810.{operation}",
             "amz-sdk-invocation-id": str(uuid.uuid4()),
         }
         body, retries = orjson.dumps(request), 0
@@ -52,9 +60,9 @@ class ApiClient:
             try:
                 return self._post(headers, body)
             except ApiError as error:
-                if error.type in _THROTTLED:
+                if error.type in _THROTTLED and not self._interactive:
                     self.pause(0.5)
-                elif error.status < 500 or (retries := retries + 1) > RETRIES_MAX:
+                elif error.status < 500 or (retries := retries + 1) > (1 if self._interactive else RETRIES_MAX):
                     raise
 
     def pause(self, seconds: float) -> None:
@@ -71,7 +79,7 @@ class ApiClient:
 
     def _post(self, headers: dict[str, str], body: bytes) -> bytes:
         signed = endpoint_client.signed_headers(
-            self._endpoint.address, "/", os.environ, "POST", body, headers["x-amz-target"]
+            self._endpoint.address, "/", self._environment, "POST", body, headers["x-amz-target"]
         )
         try:
             connection = self._idle.pop()
@@ -108,5 +116,5 @@ def connect(target: Path | Endpoint) -> Iterator[ApiClient]:
         try:
             yield client
         except ApiError as error:
-            advice = " Set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION." if error.type in _UNSIGNED else ""
+            advice = " Set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION." if error.type in UNSIGNED else ""
             raise CommandError(f"{printable(error.message).rstrip('.')}.{advice}", code=1) from None

@@ -23,6 +23,7 @@ class Started:
     nodes: int
     enforces: bool
     certificates: Path | None
+    console: str = ""
 
 
 def greeting(cluster: Started, options: UpOptions) -> str:
@@ -33,6 +34,7 @@ def greeting(cluster: Started, options: UpOptions) -> str:
     bundle = cluster.certificates and shlex.quote(str(cluster.certificates / "ca.pem"))
     return _paragraphs(
         f"Trizone is ready at {cluster.endpoint}  ({shape}; {place})",
+        cluster.console and f"The console is at {cluster.console}",
         _access([cluster], options),
         f"    export AWS_CA_BUNDLE={bundle}" if bundle else "",
         "    import boto3\n"
@@ -49,6 +51,7 @@ def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
     return _paragraphs(
         f"Trizone is ready at {first.endpoint}  (region {first.region}; each region is a cluster of its own)",
         "\n".join(f"    {cluster.region:<{width}}  {cluster.endpoint}" for cluster in clusters),
+        "\n".join(f"The console is at {each.console}  (region {each.region})" for each in clusters if each.console),
         "A table gets a replica in another region by UpdateTable with ReplicaUpdates.",
         _access(clusters, options),
         _archive(options),

@@ -35,6 +35,7 @@ from trizone.composition import (
     write_settings,
     zones_of,
 )
+from trizone.console.launch import ConsoleListener
 from trizone.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
 from trizone.discovery import announced
 from trizone.errors import CommandError
@@ -156,6 +157,11 @@ class Launcher:
             self._host,
         )
         settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
+        self._enforces = settings.get("auth", self._access.auth) == "enforce"
+        self._console: ConsoleListener | None = None
+        if options.console:
+            self._console = ConsoleListener(options.console_port, options.port and self._port, enforces=self._enforces)
+            settings.setdefault("console_url", self._console.url)
         self._members = [with_settings(member, settings) for member in self._members]
         self._certificates = directory.path / FOLDER if cluster.tls else None
         if self._certificates is not None:
@@ -163,6 +169,8 @@ class Launcher:
             self._members = [secured(member, self._certificates) for member in self._members]
         self._run = RunFile(self.endpoint, os.getpid(), [member.record for member in self._members])
         self._children = {member.name: self._child(member) for member in self._members}
+        if self._console is not None:
+            self._children["console"] = self._console_child(self._console)
         self._removed: set[str] = set()
         self._asked_to_stop = 0.0
         self._run_file_is_old = False
@@ -179,8 +187,10 @@ class Launcher:
     def started(self) -> Started:
         """What the greeting says about this cluster."""
         nodes = sum(process.role == "storagenode" for process in self._run.processes)
-        enforces = self._options.settings.get("auth", self._access.auth) == "enforce"
-        return Started(self.region, self.endpoint, self._directory.path, nodes, enforces, self._certificates)
+        console = self._console.link if self._console else ""
+        return Started(
+            self.region, self.endpoint, self._directory.path, nodes, self._enforces, self._certificates, console
+        )
 
     def _say(self, line: str) -> None:
         """Report an event on the terminal and in launcher.log, which is all that a detached launcher has."""
@@ -203,6 +213,14 @@ class Launcher:
             spare=member.record.role == "storagenode",
         )
         return Child(command, self._say, lambda: self._publish(member))
+
+    def _console_child(self, console: ConsoleListener) -> Child:
+        environment = {"PYTHONPATH": _import_path()}
+        if self._certificates is not None:
+            environment["AWS_CA_BUNDLE"] = str(self._certificates / "ca.pem")
+        return Child(
+            console.command(self.endpoint, self.region, self._directory.logs, environment), self._say, lambda: None
+        )
 
     def _is_unfit(self, name: str) -> bool:
         return name in self._removed or bool(self._children[name].unfit)
@@ -322,6 +340,8 @@ class Launcher:
 
     async def _shut_down(self) -> None:
         """Stop routers first, to end the requests; then nodes, which hand over and flush; then auto-admin."""
+        if self._console is not None:
+            await self._children["console"].stop(GRACE_S["router"])
         for role, grace_s in GRACE_S.items():
             names = [member.name for member in self._members if member.record.role == role]
             await asyncio.gather(*(self._children[name].stop(grace_s) for name in names))

@@ -66,7 +66,8 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
     directory.lock()
     stack.callback(directory.unlock)
     holder = stack.enter_context(ports.hold(found[name].endpoint, options.host))
-    options = replace(options, region=name)
+    console_port = options.console_port and options.console_port + list(found).index(name)
+    options = replace(options, region=name, console_port=console_port)
     if options.ephemeral:
         options = replace(options, key_file=options.key_file or path / f"{name}.key")
     return Launcher(directory, found_or_founded(directory, options), options, holder, plan_of(name, found))

@@ -13,7 +13,8 @@ from trizone.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, p
 
 if TYPE_CHECKING:
     from trizone.nodes import NodeStatus
-    from trizone.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus
+    from trizone.status_model import health_of
+from trizone.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
@@ -102,19 +103,13 @@ def _processes(status: Status) -> Iterator[Sequence[object]]:
         yield process.name, process.role, _state(state), process.zone, process.pid, process.address, process.metrics
 
 
-def _health(partition: PartitionStatus, status: Status) -> str:
-    if partition.partition in status.survivors:
-        return "no majority"
-    return partition.state if partition.leader else "no leader"
-
-
 def _table_health(status: Status) -> Iterator[Sequence[object]]:
     """One row for each table, with the partitions of its global indexes counted in. Sealed ones affect the state."""
     tables = defaultdict(list)
     for partition in (*status.partitions, *status.sealed_partitions):
         tables[partition.base_table].append(partition)
     for name, partitions in tables.items():
-        worst = min((_health(partition, status) for partition in partitions), key=WORST_FIRST.index)
+        worst = min((health_of(partition, status) for partition in partitions), key=WORST_FIRST.index)
         active = [partition for partition in partitions if not partition.children]
         led = sum(partition.leader is not None for partition in active)
         yield name or INTERNAL_NAME, _state(worst), len(active), led, _note(partitions, status)
@@ -142,7 +137,7 @@ def _partition(partition: PartitionStatus, status: Status) -> Sequence[object]:
         partition.range[0][:HASH_DIGITS],
         partition.epoch,
         partition.leader or Styled("none", RED),
-        _state(_health(partition, status)),
+        _state(health_of(partition, status)),
         ", ".join(map(_replica, partition.replicas)),
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -67,9 +67,9 @@ def configured_status(paths: Sequence[str]) -> Status:
     return status_of(endpoint, survey)
 
 
-def endpoint_status(endpoint: Endpoint) -> Status:
+def endpoint_status(endpoint: Endpoint, path: str = PATH, environment: Mapping[str, str] = os.environ) -> Status:
     """The status as the router at `endpoint` sees it. Raises CommandError."""
-    endpoint, body = endpoint_client.get(endpoint, PATH)
+    endpoint, body = endpoint_client.send(endpoint, endpoint_client.AdminRequest("GET", path), environment)
     try:
         return status_of(str(endpoint), msgspec.json.decode(body, type=Survey))
     except (msgspec.DecodeError, DecodeError):

@@ -148,6 +148,13 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     )
 
 
+def health_of(partition: PartitionStatus, status: Status) -> str:
+    """The partition's state, unless it has no majority or no leader."""
+    if partition.partition in status.survivors:
+        return "no majority"
+    return partition.state if partition.leader else "no leader"
+
+
 def _with_loads(
     found: tuple[PartitionStatus, ...], members: Iterable[admin_pb2.StatusReply]
 ) -> tuple[PartitionStatus, ...]:

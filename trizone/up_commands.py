@@ -13,6 +13,7 @@ from pathlib import Path
 
 from trizone.arguments import Parser, byte_size, number_between, region_name
 from trizone.cluster.image import is_image
+from trizone.console.commands import add_console_port
 from trizone.errors import CommandError
 from trizone.ports import ALL_ADDRESSES, HOST
 from trizone.target import DATA_DEFAULT, add_target, local_directory
@@ -32,12 +33,14 @@ def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
         "--host", default=HOST, help=f"the endpoint's address; beyond loopback needs --auth enforce ({HOST})"
     )
     up.add_argument("--detach", "-d", action="store_true", help="return when it is ready and leave it running")
+    up.add_argument("--console", action="store_true", help="also serve the web console, on loopback")
+    add_console_port(up)
     _add_options(up)
     up.set_defaults(run=_up)
 
     container = commands.add_parser("container", help="the container image's start command: up, on all addresses")
     _add_options(container)
-    container.set_defaults(run=_container, host=ALL_ADDRESSES, detach=False)
+    container.set_defaults(run=_container, host=ALL_ADDRESSES, detach=False, console=False, console_port=None)
 
     stop = commands.add_parser("stop", help="stop a cluster that trizone up started, and wait for its end")
     add_target(stop)
@@ -175,6 +178,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         settings=dict(arguments.set),
         host=arguments.host,
         detach=arguments.detach,
+        console=arguments.console or arguments.console_port is not None,
+        console_port=arguments.console_port,
         container=arguments.command == "container",
     )
     if arguments.only and not arguments.regions:

@@ -13,6 +13,7 @@ from pathlib import Path
 from trizone.cluster.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.composition import REPLACE_AFTER_S, ZONE_LETTERS, Leaders, overridden
+from trizone.console.launch import check_installed
 from trizone.data_directory import Auth, DataDirectory
 from trizone.errors import CommandError
 from trizone.ports import HOST, resolve
@@ -56,6 +57,8 @@ class UpOptions:
     host: str = HOST
     """The endpoint's IPv4 address or name. All other ports stay on loopback."""
     detach: bool = False
+    console: bool = False
+    console_port: int | None = None
     container: bool = False
     """Started by the image's own command, which may serve all addresses without authentication."""
 
@@ -65,6 +68,8 @@ def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
     for name in options.settings:
         if name in PER_PROCESS:
             raise CommandError(f"--set: {name} is a setting of a single process; {PER_PROCESS[name]}.")
+    if options.console:
+        check_installed()
     _check_encoding(options, folders)
     sizes = {name: value for name, value in options.settings.items() if name in SIZE_SETTINGS}
     node = overridden(StorageNodeSettings(cluster_id="-", name="-", zone="-", data="-"), sizes)

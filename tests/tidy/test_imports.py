@@ -52,6 +52,7 @@ MAY_IMPORT = {
     "trizone": {
         *PACKAGES,
         *("cryptography", "google", "msgspec", "orjson", "boto3", "botocore", "pytest", "uvloop"),
+        *("fastapi", "nicegui", "starlette", "uvicorn"),
     },
 }
 
@@ -81,6 +82,7 @@ ONLY_IN = {
 }
 
 PURE = (
+    "trizone/console/model/",
     "dynamo/",
     "replication/",
     "cluster/access.py",

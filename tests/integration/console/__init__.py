@@ -1,0 +1,1 @@
+"""The console, with real clusters, a real browser and real tools."""

@@ -1,0 +1,74 @@
+"""The console of a cluster with `auth = enforce` and TLS."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+from playwright.sync_api import expect
+
+from bench.browser import ANNOUNCEMENT, running_console, visit
+from tests.integration.console.user import fill, press, submit, upload
+from tests.integration.launching import running
+
+ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
+POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "dynamodb:List*", "Resource": "*"}]}
+USERS = f"""
+[users.root]
+admin = true
+keys = {{ {ADMIN} = "{SECRET}" }}
+[users.reader]
+keys = {{ {READER} = "{SECRET}" }}
+policies = {{ lists = '{json.dumps(POLICY)}' }}
+"""
+
+
+@pytest.fixture(scope="module")
+def addresses(tmp_path_factory):
+    users = tmp_path_factory.mktemp("users") / "users.toml"
+    users.write_text(USERS)
+    users.chmod(0o600)
+    options = ("--port", "0", "--ephemeral", "--console", "--tls", "--auth", "enforce", "--region", "eu-west-1")
+    with running(*options, "--credentials", str(users)) as up:
+        yield up.endpoint(), up.line_with(ANNOUNCEMENT).removeprefix(ANNOUNCEMENT).partition("/enter")[0]
+
+
+def test_a_user_signs_in_and_has_only_their_own_rights(page, addresses):
+    visit(page, addresses[1])
+    fill(page, "Access key ID", READER)
+    fill(page, "Secret access key", "wrong")
+    press(page, "Sign in")
+    expect(page.get_by_role("alert")).to_contain_text("signature")
+    fill(page, "Secret access key", SECRET)
+    press(page, "Sign in")
+    expect(page.get_by_role("alert")).to_contain_text("Only admins")
+    visit(page, f"{addresses[1]}/tables")
+    expect(page.locator("h1 + .badge")).to_be_visible()
+    press(page, "Sign out")
+    expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+
+
+@pytest.mark.slow
+def test_only_the_printed_link_uses_the_credentials_of_the_environment(page, addresses, tmp_path):
+    environment = os.environ | {"AWS_ACCESS_KEY_ID": ADMIN, "AWS_SECRET_ACCESS_KEY": SECRET}
+    environment["AWS_EC2_METADATA_DISABLED"] = "true"
+    with running_console(addresses[0], environment) as (link, _):
+        url = link.partition("/enter")[0]
+        visit(page, link + "wrong")
+        expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+        visit(page, link)
+        expect(page.get_by_role("button", name="Kill")).to_have_count(3)
+        visit(page, f"{url}/tables")
+        submit(page, "Create table", {"Table name": "signed", "Partition key": "pk"})
+        expect(page.get_by_role("row", name="signed")).to_contain_text("active")
+        visit(page, f"{url}/tables/signed")
+        page.get_by_text("Equivalent code").click()
+        press(page, "boto3")
+        expect(page.locator("pre")).to_contain_text("import boto3")
+        code = page.locator("pre").text_content()
+        (path := tmp_path / "items.json").write_text('[{"pk": "imported"}]')
+        expect(upload(page, path)).to_contain_text("Imported 1 row")
+        assert SECRET not in page.content()
+        assert b"imported" in subprocess.check_output([sys.executable, "-c", code], env=environment)
+        page.goto("about:blank")

@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""Takes the console's pictures from a cluster with sample data: python -m tools.console_pictures [FOLDER] [--all]"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import random
+import threading
+import time
+from pathlib import Path
+
+from playwright.sync_api import Page
+
+from bench.browser import chromium, running_console, visit
+from bench.server import started_cluster
+from trizone.api_client import ApiClient
+from trizone.console.model import forms
+from trizone.console.model.values import parse_item
+from trizone.dynamo.errors import ApiError
+from trizone.table_files.schema import Schema, create_table
+from trizone.target import parse_endpoint
+
+IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280"}
+
+
+def create_tables(client: ApiClient) -> None:
+    """Three tables, of which `orders` is throttled."""
+    for name in ("carts", "orders", "products"):
+        request = forms.create_table().build(name, "NEW_AND_OLD_IMAGES", "PK", "S", "SK", "S").request
+        if name == "orders":
+            units = {"ReadCapacityUnits": 40, "WriteCapacityUnits": 15}
+            request |= {"BillingMode": "PROVISIONED", "ProvisionedThroughput": units}
+        create_table(client, name, Schema(request, "expires"))
+
+
+def send_traffic(client: ApiClient) -> None:
+    """Read and write orders, with one hot customer."""
+    dice = random.Random(1)
+    while True:
+        item = parse_item(
+            f'{{"PK": "CUSTOMER#{1000 + int(dice.paretovariate(0.5))}", "SK": "ORDER#{dice.randrange(7000, 7040)}", '
+            f'"status": "{dice.choice(["paid", "shipped", "delivered"])}", "total": {dice.uniform(5, 400):.2f}, '
+            f'"gift": {dice.choice(["true", "false"])}, "lines": [{{"sku": "A-{dice.randrange(99)}", "count": 2}}]}}',
+            typed=False,
+        )
+        with contextlib.suppress(ApiError):
+            client.call("GetItem", TableName="orders", Key={"PK": item["PK"], "SK": item["SK"]}, ConsistentRead=True)
+            client.call("PutItem", TableName="orders", Item=item)
+        time.sleep(0.015 + abs(time.monotonic() % 120 - 60) / 900)
+
+
+def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> None:
+    """Each page in both themes and both widths, or only the pictures of the docs."""
+
+    def capture(name: str) -> None:
+        for width in (400, 1280):
+            for theme in ("dark", "light"):
+                if everything or f"{name}-{theme}-{width}" in IN_DOCS:
+                    page.set_viewport_size({"width": width, "height": 800})
+                    page.emulate_media(color_scheme=theme)
+                    page.wait_for_timeout(400)
+                    page.screenshot(path=folder / f"console-{name}{f'-{theme}-{width}' if everything else ''}.png")
+
+    for tab in ("overview", "stream", "backups", "capacity", "items"):
+        visit(page, f"{url}/tables/orders/{tab}")
+        if tab == "overview":
+            page.get_by_role("button", name="Terraform").click()
+        capture(tab)
+    page.locator(".cell-button").first.click()
+    page.wait_for_selector(".cm-content")
+    capture("editor")
+    visit(page, f"{url}/tables")
+    capture("tables")
+    visit(page, url)
+    page.get_by_role("button", name="Kill").first.click()
+    page.get_by_role("status").get_by_text("degraded").wait_for()
+    page.get_by_text("took over").first.wait_for()
+    capture("cluster")
+
+
+def main() -> None:
+    """Start a cluster, fill its charts, and take the pictures."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("folder", nargs="?", type=Path, default=Path("docs/images"))
+    parser.add_argument("--all", action="store_true", help="every page, theme and width, for a review")
+    parser.add_argument("--seconds", type=float, default=300, help="of traffic before the first picture")
+    arguments = parser.parse_args()
+    options = ["--leaders", "spread", "--throttling", "dynamodb", "--set", "burst_seconds=1"]
+    with started_cluster(options) as (endpoint, _, _):
+        client = ApiClient(parse_endpoint(endpoint), interactive=True)
+        create_tables(client)
+        threading.Thread(target=send_traffic, args=[client], daemon=True).start()
+        time.sleep(arguments.seconds)
+        with running_console(endpoint) as (url, _), chromium() as browser:
+            take_pictures(browser.new_page(), url, arguments.folder, everything=arguments.all)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,18 @@
+"""The console as the launcher starts it: python -m trizone.console DESCRIPTOR ENDPOINT REGION."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+
+from trizone.console.launch import TOKEN_VARIABLE
+from trizone.parent import die_with_parent
+from trizone.target import parse_endpoint
+
+if __name__ == "__main__":
+    die_with_parent()
+    from trizone.console.server import serve
+
+    descriptor, endpoint, region = sys.argv[1:]
+    serve(socket.socket(fileno=int(descriptor)), parse_endpoint(endpoint), region, os.environ.pop(TOKEN_VARIABLE, ""))

@@ -1,0 +1,1 @@
+"""What the console shows and sends, as plain data. No I/O and no NiceGUI."""

@@ -1,0 +1,63 @@
+"""An action is one API request. The console sends it, and prints its equivalents from the same object."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+Json: TypeAlias = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class TableDefinition:
+    """A CreateTable request, and the settings that need requests of their own."""
+
+    request: Json
+    ttl_attribute: str = ""
+    recovery: bool = False
+
+    @property
+    def name(self) -> str:
+        """The table's name."""
+        return str(self.request["TableName"])
+
+    @property
+    def global_indexes(self) -> list[Json]:
+        """As in the request."""
+        return list(self.request.get("GlobalSecondaryIndexes", ()))
+
+    @property
+    def indexes(self) -> dict[str, Json]:
+        """Local and global indexes by name."""
+        both = (*self.request.get("LocalSecondaryIndexes", ()), *self.global_indexes)
+        return {each["IndexName"]: each for each in both}
+
+    @property
+    def types(self) -> dict[str, str]:
+        """The types of the table's and the indexes' key attributes."""
+        return {each["AttributeName"]: each["AttributeType"] for each in self.request["AttributeDefinitions"]}
+
+    def key(self, index: str = "", role: str = "") -> dict[str, str]:
+        """The key attributes with their types, or only those whose `role` is HASH or RANGE."""
+        schema = (self.indexes[index] if index else self.request)["KeySchema"]
+        names = [each["AttributeName"] for each in schema if role in ("", each["KeyType"])]
+        return {name: self.types[name] for name in names}
+
+
+@dataclass(frozen=True)
+class ApiAction:
+    """`result` is the table afterwards, if a template can express the action."""
+
+    operation: str
+    request: Json
+    result: TableDefinition | None = None
+
+
+@dataclass(frozen=True)
+class ClientOptions:
+    """How copied code connects. If `signed`, it uses the user's AWS configuration, and otherwise placeholders."""
+
+    endpoint: str
+    region: str
+    signed: bool = False
+    ca_bundle: str = ""

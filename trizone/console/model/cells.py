@@ -1,0 +1,67 @@
+"""The cells of the console's tables, and how numbers, sizes and times read in them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final, TypeAlias
+
+import msgspec
+
+UNKNOWN: Final = "–"
+_GOOD: Final = {"ok", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
+_BAD: Final = {"no leader", "no majority", "killed", "down", "failed", "remove"}
+
+
+class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`style` has CSS classes, and `bar` is a fraction. With `action` the cell is a button that sends that string."""
+
+    text: str
+    style: str = ""
+    link: str = ""
+    action: str = ""
+    bar: float | None = None
+
+
+Cells: TypeAlias = Sequence[GridCell | str]
+
+
+def badge(state: str) -> GridCell:
+    """A state in its colour."""
+    state = state.lower()
+    return GridCell(state, f"badge {'good' if state in _GOOD else 'bad' if state in _BAD else 'warn'}")
+
+
+def share(fraction: float) -> GridCell:
+    """A bar with its percentage."""
+    return GridCell(f"{fraction:.0%}", bar=round(min(1.0, fraction), 2))
+
+
+def table_link(name: str) -> GridCell:
+    """A link to a table, also for "table/index". Internal tables have no name."""
+    return GridCell(name, link=f"/tables/{name.partition('/')[0]}") if name else GridCell("internal", "muted")
+
+
+def count_text(count: int | None) -> str:
+    """Such as 1,000,000."""
+    return UNKNOWN if count is None else f"{count:,}"
+
+
+def rate_text(rate: float | None) -> str:
+    """Two significant digits, so that a steady load does not redraw the page."""
+    if rate and rate < 0.1:
+        return "< 0.1"
+    return UNKNOWN if rate is None else f"{float(f'{rate:.2g}'):,.1f}".removesuffix(".0")
+
+
+def size_text(size: int | None) -> str:
+    """Such as 1.5 MB."""
+    if size is None:
+        return UNKNOWN
+    power = min(4, (len(str(size)) - 1) // 3)
+    return f"{size / 1000**power:.1f} {' kMGT'[power]}B" if power else f"{size} B"
+
+
+def time_text(seconds: float | None) -> str:
+    """A Unix time in UTC."""
+    return UNKNOWN if seconds is None else f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"

@@ -1,0 +1,211 @@
+"""The cluster page's content, from a status and the active faults."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from trizone.cluster.faults.model import FaultStatus
+from trizone.console.model.cells import UNKNOWN, Cells, badge, count_text, rate_text, share, size_text, table_link
+from trizone.console.model.table_view import key_label
+from trizone.status_model import PartitionStatus, Status, health_of
+from trizone.terminal import counted
+
+REFRESH_S: Final = 0.5
+REFRESH_PER_PARTITION_S: Final = 0.005
+BUSY_UNITS: Final = 100
+CHIPS_MAX: Final = 32
+_STOPPED: Final = {"kill": "killed", "freeze": "frozen"}
+
+
+class ReplicaChip(NamedTuple):
+    """`role` is leader, follower, joining or absent. The partitions of a table share a `hue`."""
+
+    partition: int
+    table: str
+    role: str
+    hue: int
+
+
+class NodeSummary(NamedTuple):
+    """`chips` are the first of its `replicas`. `load` is the units a second of the partitions that it leads."""
+
+    zone: str
+    state: str
+    leaders: int
+    replicas: int
+    size_bytes: int
+    load: float
+    chips: tuple[ReplicaChip, ...]
+
+
+@dataclass(frozen=True)
+class ClusterPicture:
+    """The cluster at one moment. `faults` is None where they are not allowed."""
+
+    status: Status
+    faults: Sequence[FaultStatus] | None = None
+
+    @cached_property
+    def nodes(self) -> dict[str, NodeSummary]:
+        """The storage nodes by name."""
+        hosted: defaultdict[str, list[tuple[PartitionStatus, str]]] = defaultdict(list)
+        for partition in sorted(self.status.partitions, key=lambda each: not each.table):
+            for replica in partition.replicas:
+                hosted[replica.node].append((partition, replica.role))
+        stopped, nodes = stopped_nodes(self.faults), {}
+        # Steps of the golden ratio keep neighbouring tables apart in colour. Red is left for failures.
+        hues = {table.name: 70 + (210 + 161 * number) % 260 for number, table in enumerate(self.status.tables)}
+        for process in (each for each in self.status.processes if each.role == "storagenode"):
+            name, own = process.name, hosted[process.name]
+            led = [each for each, _ in own if each.leader == name]
+            chips = tuple(
+                ReplicaChip(each.partition, each.table, _role(role, each.leader == name), hues.get(each.base_table, 0))
+                for each, role in own[:CHIPS_MAX]
+            )
+            state = stopped.get(name, "down" if process.address in self.status.silent else "up")
+            size = sum(each.size_bytes or 0 for each, role in own if role != "log")
+            nodes[name] = NodeSummary(process.zone or "", state, len(led), len(own), size, sum(_units(led)), chips)
+        return nodes
+
+    @cached_property
+    def health(self) -> str:
+        """The worst state of any partition."""
+        states = {health_of(each, self.status) for each in self.status.partitions}
+        if any(node.state != "up" for node in self.nodes.values()) or not self.status.has_catalog:
+            states.add("degraded")
+        return next((each for each in ("no majority", "no leader", "degraded", "rebuilding") if each in states), "ok")
+
+    @property
+    def busy(self) -> bool:
+        """Whether the console would compete with real traffic."""
+        return sum(_units(self.status.partitions)) >= BUSY_UNITS
+
+    @property
+    def hint(self) -> str:
+        """What to try next."""
+        if not self.status.tables:
+            return "Create a table under Tables, and its partitions appear here."
+        return "Faults are not available." if self.faults is None else "Kill a leader and watch another take over."
+
+    @cached_property
+    def layout(self) -> object:
+        """Equal for pictures that differ only in load and sizes."""
+        partitions = [(each.partition, each.leader, each.state) for each in self.status.partitions]
+        return partitions, self.status.silent, list(self.work_rows()), list(self.service_rows())
+
+    @cached_property
+    def refresh_s(self) -> float:
+        """A survey costs the nodes time for each partition, so a large, busy and healthy cluster gets fewer."""
+        if self.health != "ok" or not self.busy:
+            return REFRESH_S
+        return max(REFRESH_S, REFRESH_PER_PARTITION_S * len(self.status.partitions))
+
+    def totals(self) -> dict[str, str]:
+        """The figures at the top."""
+        partitions = self.status.partitions
+        read, write = _units(partitions)
+        return {
+            "Nodes up": f"{sum(node.state == 'up' for node in self.nodes.values())} of {len(self.nodes)}",
+            "Partitions led": f"{sum(bool(each.leader) for each in partitions):,} of {len(partitions):,}",
+            "Items": count_text(sum(table.items or 0 for table in self.status.tables)),
+            "Size": size_text(sum(each.size_bytes or 0 for each in partitions if each.table)),
+            "Read units/s": rate_text(read),
+            "Write units/s": rate_text(write),
+        }
+
+    def partitions(self, wanted: str) -> list[PartitionStatus]:
+        """Those whose table or leader contains `wanted`, with unhealthy ones first and internal ones last."""
+        found = [each for each in self.status.partitions if wanted.lower() in f"{each.table} {each.leader}".lower()]
+        return sorted(found, key=lambda each: (bool(each.leader), each.state == "ok", not each.table))
+
+    def partition_row(self, each: PartitionStatus) -> Cells:
+        """Table, id, state, leader, followers, items, size, read and write units."""
+        state = health_of(each, self.status)
+        others = (replica for replica in each.replicas if replica.node != each.leader and replica.role != "unknown")
+        return [
+            *(table_link(each.table), str(each.partition)),
+            badge("splitting" if each.splitting and state == "ok" else state),
+            *(each.leader or UNKNOWN, ", ".join(replica.node for replica in others)),
+            *(count_text(each.items), size_text(each.size_bytes)),
+            *(rate_text(each.read_units), rate_text(each.write_units)),
+        ]
+
+    def work_rows(self) -> Iterator[Cells]:
+        """The running jobs, moves and repairs, and the active faults."""
+        for job in self.status.jobs.values():
+            if job.running:
+                yield [badge(job.kind), " · ".join(filter(None, (job.subject, job.note))), share(job.fraction)]
+        for each in self.status.partitions:
+            if each.state == "rebuilding":
+                kind = "move" if all(self._is_up(replica.node) for replica in each.replicas) else "repair"
+                places = ", ".join(f"{replica.node} ({replica.role})" for replica in each.replicas)
+                yield [badge(kind), f"{each.table or 'internal'}, partition {each.partition}", places]
+        for fault in self.faults or ():
+            left = (
+                "until cleared" if fault.seconds_left is None else f"ends within {fault.seconds_left // 60 + 1:g} min"
+            )
+            yield [badge("fault"), str(fault.fault), left]
+
+    def _is_up(self, node: str) -> bool:
+        return node in self.nodes and self.nodes[node].state == "up"
+
+    def service_rows(self) -> Iterator[Cells]:
+        """The routers and auto-admins."""
+        roles = {admin.name: admin.role for admin in self.status.auto_admins}
+        for each in self.status.processes:
+            if each.role != "storagenode":
+                state = "down" if each.address in self.status.silent else roles.get(each.name, "up")
+                yield ["auto-admin" if each.role == "autoadmin" else each.role, each.address, badge(state)]
+
+    @cached_property
+    def table_rows(self) -> dict[str, Cells]:
+        """By name: name, state, key, indexes, partitions, items, size, read and write units."""
+        partitions = defaultdict(list)
+        for partition in self.status.partitions:
+            partitions[partition.base_table].append(partition)
+        return {
+            each.name: [
+                *(table_link(each.name), badge(each.status), key_label(each.key)),
+                *map(count_text, (len(each.indexes), len(partitions[each.name]), each.items)),
+                size_text(each.size_bytes),
+                *map(rate_text, _units(partitions[each.name])),
+            ]
+            for each in self.status.tables
+        }
+
+
+def stopped_nodes(faults: Sequence[FaultStatus] | None) -> dict[str, str]:
+    """The nodes that are "killed" or "frozen" by a fault."""
+    return {each.fault.node or "": _STOPPED[each.fault.kind] for each in faults or () if each.fault.kind in _STOPPED}
+
+
+def events_between(old: ClusterPicture, new: ClusterPicture) -> Iterator[str]:
+    """What has happened, one sentence each."""
+    for name, node in new.nodes.items():
+        if name not in old.nodes or old.nodes[name].state != node.state:
+            yield f"{name} is {node.state}"
+    before = {each.partition: each.leader for each in old.status.partitions}
+    changed = Counter(
+        each.leader for each in new.status.partitions if before.get(each.partition, each.leader) != each.leader
+    )
+    if lost := changed.pop(None, 0):
+        yield f"Leader lost for {counted(lost, 'partition')}"
+    for leader, count in changed.items():
+        yield f"{leader} took over {counted(count, 'partition')}"
+    for id_, job in new.status.jobs.items():
+        if old.status.has_catalog and not job.running and (id_ not in old.status.jobs or old.status.jobs[id_].running):
+            yield f"{job.kind.capitalize()} {job.state.lower()}: {job.subject}"
+
+
+def _role(reported: str, leads: bool) -> str:
+    return (
+        "leader" if leads else {"unknown": "absent", "learner": "joining", "log": "joining"}.get(reported, "follower")
+    )
+
+
+def _units(partitions: Sequence[PartitionStatus]) -> tuple[float, float]:
+    return sum(each.read_units or 0 for each in partitions), sum(each.write_units or 0 for each in partitions)

@@ -1,0 +1,155 @@
+"""The requests that search and change items. Names and values always travel as placeholders."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from trizone.console.model.actions import ApiAction, Json, TableDefinition
+from trizone.console.model.values import parse_value
+from trizone.dynamo.values import AttributeValue, Item
+
+KEY_OPERATORS: Final = {
+    **{sign: f"{{}} {sign} {{}}" for sign in ("=", "<", "<=", ">", ">=")},
+    "between": "{} BETWEEN {} AND {}",
+    "begins with": "begins_with({}, {})",
+}
+OPERATORS: Final = KEY_OPERATORS | {
+    "<>": "{} <> {}",
+    "contains": "contains({}, {})",
+    "exists": "attribute_exists({})",
+    "does not exist": "attribute_not_exists({})",
+}
+EXPRESSION_ATTRIBUTES_MAX: Final = 100
+"""An expression has at most 4 KB, so wider items use the legacy parameters."""
+
+
+@dataclass
+class Criterion:
+    """One line of the search form. `upper` is the second value of "between"."""
+
+    name: str = ""
+    kind: str = "S"
+    operator: str = "="
+    value: str = ""
+    upper: str = ""
+
+    @property
+    def operands(self) -> list[str]:
+        """The values that the operator takes."""
+        return [self.value, self.upper][: OPERATORS[self.operator].count("{}") - 1]
+
+
+class _Aliases:
+    def __init__(self) -> None:
+        self._names: dict[str, str] = {}
+        self._values: Item = {}
+
+    def fill(self, template: str, name: str, *values: AttributeValue) -> str:
+        added = {f":v{number}": value for number, value in enumerate(values, len(self._values))}
+        self._values |= added
+        return template.format(self._names.setdefault(name, f"#n{len(self._names)}"), *added)
+
+    def matching(self, criteria: Sequence[Criterion]) -> str:
+        return " AND ".join(
+            self.fill(OPERATORS[each.operator], each.name, *(parse_value(each.kind, text) for text in each.operands))
+            for each in criteria
+        )
+
+    def unchanged(self, old: Item, added: Sequence[str] = ()) -> str:
+        equal = [self.fill(OPERATORS["="], name, value) for name, value in old.items()]
+        return " AND ".join(equal + [self.fill(OPERATORS["does not exist"], name) for name in added])
+
+    def members(self, **expressions: str) -> Json:
+        names = {alias: name for name, alias in self._names.items()}
+        members = {**expressions, "ExpressionAttributeNames": names, "ExpressionAttributeValues": self._values}
+        return {name: value for name, value in members.items() if value}
+
+
+def search(
+    table: TableDefinition, index: str, keys: Sequence[Criterion], filters: Sequence[Criterion], *, descending: bool
+) -> ApiAction:
+    """A Query if the partition key has a value, otherwise a Scan. Raises ValueError and ApiError."""
+    if any(each.value and not each.name for each in filters):
+        raise ValueError("A filter needs the name of an attribute")
+    keys, filters = [each for each in keys if any(each.operands)], [each for each in filters if each.name]
+    if not table.key(index, "HASH").keys() <= {each.name for each in keys}:
+        keys, filters = [], [*keys, *filters]
+    if descending and not keys:
+        raise ValueError("Descending order needs a value for the partition key")
+    aliases = _Aliases()
+    request: Json = {"TableName": table.name} | ({"IndexName": index} if index else {})
+    request |= aliases.members(
+        KeyConditionExpression=aliases.matching(keys), FilterExpression=aliases.matching(filters)
+    )
+    if table.indexes.get(index) not in table.global_indexes:
+        request["ConsistentRead"] = True
+    return ApiAction("Query" if keys else "Scan", request | ({"ScanIndexForward": False} if descending else {}))
+
+
+def is_read(action: ApiAction) -> bool:
+    """Whether a search may be repeated: a PartiQL statement may write."""
+    statement = action.request.get("Statement", "SELECT")
+    return bool(re.match(r"(?is)(?>\s|--[^\r\n]*|/\*.*?\*/)*select\b", statement))
+
+
+def reads_table(action: ApiAction, name: str) -> bool:
+    """Whether a search certainly returns items of this table."""
+    statement = action.request.get("Statement")
+    return statement is None or re.findall(r'(?i)\bfrom\s*("[^"]*"|\w+)', statement) in ([name], [f'"{name}"'])
+
+
+def key_of(table: TableDefinition, item: Item) -> Item:
+    """Raises ValueError."""
+    if missing := table.key().keys() - item.keys():
+        raise ValueError(f"The item needs the key attribute {min(missing)!r}")
+    return {name: item[name] for name in table.key()}
+
+
+def get_item(table: TableDefinition, item: Item) -> ApiAction:
+    """Reads the current version of an item."""
+    return ApiAction("GetItem", {"TableName": table.name, "Key": key_of(table, item), "ConsistentRead": True})
+
+
+def create_item(table: TableDefinition, item: Item) -> ApiAction:
+    """Fails if the key exists."""
+    aliases = _Aliases()
+    condition = aliases.unchanged({}, list(key_of(table, item))[:1])
+    return ApiAction(
+        "PutItem", {"TableName": table.name, "Item": item} | aliases.members(ConditionExpression=condition)
+    )
+
+
+def update_item(table: TableDefinition, old: Item, new: Item) -> ApiAction:
+    """Fails if an attribute of either version has changed. No condition sees other new attributes, so it keeps them."""
+    request: Json = {"TableName": table.name, "Key": key_of(table, new)}
+    if request["Key"] != key_of(table, old):
+        raise ValueError("A key cannot change; use Duplicate to save the item under another key")
+    changed = {name: value for name, value in new.items() if old.get(name) != value}
+    added, removed = sorted(new.keys() - old.keys()), sorted(old.keys() - new.keys())
+    if len(old | new) > EXPRESSION_ATTRIBUTES_MAX:
+        updates: Json = {name: {"Action": "PUT", "Value": value} for name, value in changed.items()}
+        updates |= {name: {"Action": "DELETE"} for name in removed}
+        return ApiAction("UpdateItem", request | {"AttributeUpdates": updates} | _expected(old, added))
+    aliases = _Aliases()
+    clauses = {
+        "SET": [aliases.fill("{} = {}", name, value) for name, value in changed.items()],
+        "REMOVE": [aliases.fill("{}", name) for name in removed],
+    }
+    update = " ".join(f"{word} {', '.join(parts)}" for word, parts in clauses.items() if parts)
+    members = aliases.members(UpdateExpression=update, ConditionExpression=aliases.unchanged(old, added))
+    return ApiAction("UpdateItem", request | members)
+
+
+def delete_item(table: TableDefinition, old: Item) -> ApiAction:
+    """Fails if one of the item's attributes has changed."""
+    aliases, wide = _Aliases(), len(old) > EXPRESSION_ATTRIBUTES_MAX
+    condition = _expected(old, ()) if wide else aliases.members(ConditionExpression=aliases.unchanged(old))
+    return ApiAction("DeleteItem", {"TableName": table.name, "Key": key_of(table, old)} | condition)
+
+
+def _expected(old: Item, added: Sequence[str]) -> Json:
+    equal: Json = {name: {"Value": value} for name, value in old.items()}
+    return {"Expected": equal | {name: {"Exists": False} for name in added}}

@@ -1,0 +1,68 @@
+"""Cuts a search's results into pages of equal length, with bounded work for each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Final, TypeAlias
+
+from trizone.console.model.actions import ApiAction, Json
+from trizone.dynamo.values import Item
+
+PAGE_ITEMS: Final = 25
+FILTERED_LIMIT: Final = 1_000
+PAGE_REQUESTS_MAX: Final = 50
+Send: TypeAlias = Callable[[ApiAction], Json]
+
+
+@dataclass(frozen=True)
+class PageStart:
+    """The request's continuation, and how many items of its response belong to earlier pages."""
+
+    members: Json = field(default_factory=dict)
+    skip: int = 0
+
+
+@dataclass
+class ResultPage:
+    """`following` is None on the last page. A short page before it has reached `PAGE_REQUESTS_MAX`."""
+
+    following: PageStart | None
+    items: list[Item] = field(default_factory=list)
+    scanned: int = 0
+    units: float = 0.0
+
+
+def read_page(send: Send, action: ApiAction, start: PageStart) -> ResultPage:
+    """The page that begins at `start`."""
+    filtered = "FilterExpression" in action.request or "where" in action.request.get("Statement", "").lower()
+    request = action.request | {"Limit": FILTERED_LIMIT if filtered else PAGE_ITEMS, "ReturnConsumedCapacity": "TOTAL"}
+    page = ResultPage(start)
+    for _ in range(PAGE_REQUESTS_MAX):
+        at, room = page.following, PAGE_ITEMS - len(page.items)
+        if at is None or not room:
+            break
+        response = send(ApiAction(action.operation, request | at.members))
+        end = at.skip + room
+        page.items += response["Items"][at.skip : end]
+        page.scanned += response.get("ScannedCount", 0)
+        page.units += response.get("ConsumedCapacity", {}).get("CapacityUnits", 0)
+        page.following = PageStart(at.members, end) if len(response["Items"]) > end else _after(response)
+    return page
+
+
+def all_items(send: Send, action: ApiAction) -> Iterator[Item]:
+    """Every result of a search."""
+    start: PageStart | None = PageStart()
+    while start is not None:
+        response = send(ApiAction(action.operation, action.request | start.members))
+        yield from response["Items"]
+        start = _after(response)
+
+
+def _after(response: Json) -> PageStart | None:
+    if token := response.get("NextToken"):
+        return PageStart({"NextToken": token})
+    if "Count" in response and (key := response.get("LastEvaluatedKey")):  # PartiQL continues only by its token
+        return PageStart({"ExclusiveStartKey": key})
+    return None

@@ -1,0 +1,91 @@
+"""Surveys the cluster on demand. All pages of a session share one survey, and without pages there is none."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from trizone import endpoint_client
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.faults.model import FaultStatus, fault_from
+from trizone.cluster.survey import PATH, QUICK_PATH
+from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes
+from trizone.errors import CommandError
+from trizone.fault_commands import DEFAULT_SECONDS
+from trizone.faults import ANSWER_S
+from trizone.status import endpoint_status
+from trizone.target import Endpoint
+
+EVENTS_KEPT: Final = 100
+QUICK_SURVEYS_MAX: Final = 20
+FAULTS_ANSWER_S: Final = 1.0
+"""The first auto-admin lists the faults, and the page must work while it is down."""
+UNWATCHED_S: Final = 30.0
+"""The changes in a longer gap between surveys are no events, because their times are unknown."""
+
+
+class ClusterMonitor:
+    """`events` has Unix times and sentences, newest first."""
+
+    def __init__(self, endpoint: Endpoint, variables: Mapping[str, str]) -> None:
+        self.events: list[tuple[float, str]] = []
+        self._endpoint = endpoint
+        self._variables = variables
+        self._lock = threading.Lock()
+        self._picture: ClusterPicture | None = None
+        self._taken_at = 0.0
+        self._quick_surveys = 0
+        self._outdated = False
+
+    def picture(self) -> ClusterPicture:
+        """A recent picture. Blocks, and raises CommandError."""
+        with self._lock:
+            old, now = self._picture, time.monotonic()
+            if old is not None and now - self._taken_at < old.refresh_s and not self._outdated:
+                return old
+            self._outdated = False
+            new = self._survey(old)
+            if old is not None and now - self._taken_at < old.refresh_s + UNWATCHED_S:
+                events = [(time.time(), text) for text in events_between(old, new)]
+                self.events = [*reversed(events), *self.events][:EVENTS_KEPT]
+            self._picture, self._taken_at = new, now
+            return new
+
+    def inject(self, kind: str, node: str) -> None:
+        """Kill, freeze or restart a node, as `trizone fault add` does. Blocks, and raises CommandError."""
+        fault = fault_from({"kind": kind, "node": node, "seconds": None if kind == "restart" else DEFAULT_SECONDS})
+        request = endpoint_client.AdminRequest("PUT", FAULTS_PATH, msgspec.json.encode(fault), ANSWER_S)
+        endpoint_client.send(self._endpoint, request, self._variables)
+        self.invalidate()
+
+    def invalidate(self) -> None:
+        """Make the next picture a new one."""
+        self._outdated = True
+
+    def _survey(self, old: ClusterPicture | None) -> ClusterPicture:
+        """A frozen node delays a full survey by seconds. The quick one counts if no other node misses it."""
+        faults = self._active_faults()
+        stopped = stopped_nodes(faults).keys()
+        if absent := stopped | (_absent(old) if old else set()):
+            quick = ClusterPicture(endpoint_status(self._endpoint, QUICK_PATH, self._variables), faults)
+            # A node that is only slow would miss every quick survey, so some of them are repeated in full.
+            self._quick_surveys += 1
+            if _absent(quick) <= (absent if self._quick_surveys % QUICK_SURVEYS_MAX else stopped):
+                return quick
+        return ClusterPicture(endpoint_status(self._endpoint, PATH, self._variables), faults)
+
+    def _active_faults(self) -> list[FaultStatus] | None:
+        request = endpoint_client.AdminRequest("GET", FAULTS_PATH, timeout_s=FAULTS_ANSWER_S)
+        try:
+            body = endpoint_client.send(self._endpoint, request, self._variables)[1]
+        except CommandError:
+            return None
+        return msgspec.json.decode(body, type=list[FaultStatus])
+
+
+def _absent(picture: ClusterPicture) -> set[str]:
+    return {name for name, node in picture.nodes.items() if node.state != "up"}

@@ -1,0 +1,1 @@
+"""The pages. Users' text goes only into labels, values and cells: never into markup, templates or props."""

@@ -1,0 +1,153 @@
+"""The live map of zones, nodes and partitions."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from trizone.console.model.cells import GridCell, rate_text, size_text, time_text
+from trizone.console.model.cluster_view import ClusterPicture, NodeSummary, ReplicaChip
+from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.frame import PageFrame
+from trizone.console.pages.grid import CellGrid
+from trizone.console.pages.widgets import (
+    ActionButton,
+    ProblemLine,
+    Redrawn,
+    box,
+    card,
+    draw_tiles,
+    show_state,
+    text,
+    text_field,
+)
+
+CHECK_S: Final = 0.26
+"""Every second check finds the shared picture old."""
+FIGURES_S: Final = 2.0
+"""How often the figures of a busy cluster are drawn. Nodes report their load no more often."""
+LEGEND_TABLES_MAX: Final = 8
+
+
+async def cluster_page(frame: PageFrame) -> None:
+    """Draw the page."""
+    await frame.live(frame.session.monitor.picture, _ClusterMap(frame).show, CHECK_S)
+
+
+class _ClusterMap:
+    def __init__(self, frame: PageFrame) -> None:
+        self._session = frame.session
+        self._cards: dict[str, _NodeCard] = {}
+        self._layout: object = None
+        self._drawn_at = 0.0
+        with box("line"):
+            text("Cluster", tag="h1")
+            self._health = text().props("role=status")
+            self._hint = text(classes="muted small push")
+        with box("stack") as self._body:
+            self._tiles = Redrawn("tiles", draw_tiles)
+            self._problem = ProblemLine()
+            self._zones = Redrawn("zones", self._draw_zones)
+            self._legend = Redrawn("chips", _draw_legend)
+            self._code = CodePanel(frame.session.options, expanded=False)
+            self._draw_lists()
+        self._body.visible = False
+
+    def _draw_lists(self) -> None:
+        with box("halves"):
+            with card("Events"):
+                self._events = CellGrid(("Event", "Time"), "Elections and failures appear here.", page_rows=6)
+            with card("In progress"):
+                self._work = CellGrid(
+                    ("Kind", "Subject", "Progress"), "No moves, splits, repairs or faults.", page_rows=6
+                )
+        with card("Partitions"):
+            with box("line"):
+                self._filter = text_field("Filter by table or leader").on_value_change(self._show_partitions)
+            self._partitions = CellGrid(
+                ("Table", "Partition", "State", "Leader", "Followers"),
+                "No partition matches.",
+                figures=("Items", "Size", "Read units/s", "Write units/s"),
+                page_rows=15,
+                row_of=lambda each: self._picture.partition_row(each),
+            )
+        with card("Routers and auto-admins"):
+            self._services = CellGrid(("Role", "Address", "State"), "None answers.")
+
+    def show(self, picture: ClusterPicture) -> None:
+        if picture.busy and picture.layout == self._layout and time.monotonic() - self._drawn_at < FIGURES_S:
+            return
+        self._picture, self._layout, self._drawn_at = picture, picture.layout, time.monotonic()
+        self._body.visible, allowed = True, picture.faults is not None
+        show_state(self._health, picture.health)
+        self._hint.text = picture.hint
+        self._tiles.show(picture.totals())
+        self._zones.show({name: node.zone for name, node in picture.nodes.items()})
+        for name, node in picture.nodes.items():
+            self._cards[name].show(node, faults_allowed=allowed)
+        chips = (chip for node in picture.nodes.values() for chip in node.chips if chip.table)
+        self._legend.show(sorted({(chip.table.partition("/")[0], chip.hue) for chip in chips}))
+        self._events.show([event, GridCell(time_text(at), "muted")] for at, event in self._session.monitor.events)
+        self._work.show(picture.work_rows())
+        self._services.show(picture.service_rows())
+        self._show_partitions()
+
+    def _show_partitions(self) -> None:
+        self._partitions.show(self._picture.partitions(self._filter.value.strip()))
+
+    def _draw_zones(self, zones: dict[str, str]) -> None:
+        self._cards = {}
+        for zone in sorted(set(zones.values())):
+            with box("zone stack"):
+                text(f"Zone {zone}", tag="h2")
+                self._cards |= {name: _NodeCard(name, self._inject) for name in zones if zones[name] == zone}
+
+    async def _inject(self, kind: str, node: str) -> None:
+        self._code.show_command("fault", "add", kind, f"--node={node}")
+        with self._problem.catching():
+            await asyncio.to_thread(self._session.monitor.inject, kind, node)
+
+
+class _NodeCard:
+    def __init__(self, name: str, inject: Callable[[str, str], Awaitable[None]]) -> None:
+        with box("card node", "section") as self._card:
+            self._card.props["aria-label"] = name
+            with box("line"):
+                text(name, tag="h3")
+                self._state = text()
+            self._figures = text(classes="muted small")
+            self._chips = Redrawn("chips", _draw_chips)
+            with box("line") as self._buttons:
+                self._kill = ActionButton("Kill", partial(inject, "kill", name), "danger")
+                self._freeze = ActionButton("Freeze", partial(inject, "freeze", name))
+                ActionButton("Restart", partial(inject, "restart", name))
+
+    def show(self, node: NodeSummary, *, faults_allowed: bool) -> None:
+        if node.state != self._state.text:
+            self._card.classes(replace=f"card node {node.state}")
+        show_state(self._state, node.state)
+        leads = f"Leads {node.leaders:,} of {node.replicas:,}"
+        self._figures.text = f"{leads} · {size_text(node.size_bytes)} · {rate_text(node.load)} units/s"
+        self._chips.show((node.chips, node.replicas - len(node.chips)))
+        self._buttons.visible = faults_allowed
+        self._kill.allow(node.state != "killed")
+        self._freeze.allow(node.state == "up")
+
+
+def _draw_chips(replicas: tuple[tuple[ReplicaChip, ...], int]) -> None:
+    chips, others = replicas
+    for chip in chips:
+        label = text(str(chip.partition), f"chip {chip.role} {'' if chip.table else 'internal'}")
+        label.style(f"--hue: {chip.hue}")
+        label.props["title"] = f"{chip.table or 'internal'}, partition {chip.partition}: {chip.role}"
+    if others:
+        text(f"and {others:,} more", "muted small")
+
+
+def _draw_legend(tables: list[tuple[str, int]]) -> None:
+    for table, hue in tables[:LEGEND_TABLES_MAX]:
+        text(table, "chip", "a").style(f"--hue: {hue}").props["href"] = f"/tables/{table}"
+    text("Each box is a replica of a partition. Solid boxes lead.", "muted small push")

@@ -1,0 +1,106 @@
+"""Searches a table's items, one page at a time."""
+
+from __future__ import annotations
+
+import asyncio
+
+from nicegui import ui
+
+from trizone.console.model.actions import ApiAction
+from trizone.console.model.item_actions import get_item, is_read, reads_table
+from trizone.console.model.paging import PAGE_ITEMS, PageStart, ResultPage, read_page
+from trizone.console.model.values import item_rows, item_text
+from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.grid import CellGrid
+from trizone.console.pages.item_editor import ItemEditor
+from trizone.console.pages.search_form import SearchForm
+from trizone.console.pages.table_header import TableHeader
+from trizone.console.pages.transfer_dialogs import ExportDialog, ImportDialog
+from trizone.console.pages.widgets import ActionButton, ProblemLine, box, show_document, text
+from trizone.dynamo.values import Item
+from trizone.terminal import counted
+
+
+async def items_tab(header: TableHeader) -> None:
+    """Draw the tab."""
+    await _ItemBrowser(header).run()
+
+
+class _ItemBrowser:
+    def __init__(self, header: TableHeader) -> None:
+        self._session, self._table = session, table = header.session, header.table
+        with box("card"):
+            self._form = SearchForm(table, self.run, self._preview)
+            self._code = CodePanel(session.options, expanded=False)
+        self._search, self._starts, self._page = self._form.action(), [PageStart()], ResultPage(None)
+        self._loading = asyncio.Lock()
+        self._problem = ProblemLine()
+        with box("card"):
+            with box("line"):
+                self._summary = text(classes="muted").props("role=status")
+                with box("line push"):
+                    ActionButton("Import", lambda: ImportDialog(session, table, self._reload))
+                    ActionButton("Export", lambda: ExportDialog(session, table, self._search))
+                    ActionButton("Create item", lambda: self._edit(None), "primary")
+            self._grid = CellGrid((), "No items.", page_rows=PAGE_ITEMS, on_pick=self._open)
+            with box("line") as self._pager:
+                self._previous = ActionButton("Previous", lambda: self._load(self._search, self._starts[:-1]), "push")
+                self._next = ActionButton("Next", self._load_next)
+        self._pager.visible = False
+        self._preview()
+
+    def _preview(self) -> None:
+        self._code.preview(self._form.action)
+
+    async def run(self) -> None:
+        with self._problem.catching():
+            search = self._form.action()
+            if not is_read(search):
+                response = await asyncio.to_thread(self._session.send, search)
+                ui.notify("The statement has run")
+                for item in response.get("Items", ()):
+                    show_document("Returned item", item_text(item, (), typed=False))
+                search = self._search
+            await self._read(search, [PageStart()])
+
+    async def _reload(self) -> None:
+        await self._load(self._search, self._starts)
+
+    async def _load_next(self) -> None:
+        if self._page.following is not None:
+            await self._load(self._search, [*self._starts, self._page.following])
+
+    async def _load(self, search: ApiAction, starts: list[PageStart]) -> None:
+        with self._problem.catching():
+            await self._read(search, starts)
+
+    async def _read(self, search: ApiAction, starts: list[PageStart]) -> None:
+        async with self._loading:  # so that a slow page cannot replace a later one
+            page = await asyncio.to_thread(read_page, self._session.send, search, starts[-1])
+        self._search, self._starts, self._page = search, starts, page
+        keys = self._table.key() | self._table.key(search.request.get("IndexName", ""))
+        headings, rows = item_rows(page.items, list(keys))
+        self._grid.set_headings(headings)
+        self._grid.show(rows)
+        parts = [f"Page {len(starts)}", counted(len(rows), "item"), f"{page.units:g} RCU"]
+        parts += [f"{page.scanned:,} scanned"] if page.scanned > len(rows) else []
+        parts += ["Next continues the search"] if page.following and len(rows) < PAGE_ITEMS else []
+        self._summary.text = " · ".join(parts)
+        self._pager.visible = len(starts) > 1 or page.following is not None
+        self._previous.allow(len(starts) > 1)
+        self._next.allow(page.following is not None)
+
+    async def _open(self, index: str) -> None:
+        """A row may be a projection, so the editor gets the stored item."""
+        row = self._page.items[int(index)]
+        if not reads_table(self._search, self._table.name) or self._table.key().keys() - row.keys():
+            show_document("Result", item_text(row, (), typed=False))
+            return
+        with self._problem.catching():
+            response = await asyncio.to_thread(self._session.send, get_item(self._table, row))
+            if "Item" not in response:
+                raise ValueError("The item has been deleted meanwhile")
+            self._edit(response["Item"])
+
+    def _edit(self, item: Item | None) -> None:
+        ItemEditor(self._session, self._table, item, self._reload)

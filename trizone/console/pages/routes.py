@@ -1,0 +1,72 @@
+"""The addresses of the pages."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from nicegui import ui
+
+from trizone.console.pages.backups import backups_page, backups_tab
+from trizone.console.pages.capacity import capacity_tab
+from trizone.console.pages.cluster import cluster_page
+from trizone.console.pages.frame import PageFrame
+from trizone.console.pages.items import items_tab
+from trizone.console.pages.overview import overview_tab
+from trizone.console.pages.sign_in import sign_in_page
+from trizone.console.pages.stream import stream_tab
+from trizone.console.pages.table_header import TABS, TableHeader
+from trizone.console.pages.tables import tables_page
+from trizone.console.sign_ins import SignIns
+
+_TABS: Final = dict(zip(TABS, (items_tab, overview_tab, capacity_tab, stream_tab, backups_tab), strict=True))
+RESPONSE_S: Final = 180.0
+"""Longer than the client's own timeouts, whose errors say more."""
+
+
+def add_pages(sign_ins: SignIns) -> None:
+    """Register all pages with NiceGUI."""
+    page = partial(ui.page, response_timeout=RESPONSE_S)
+
+    @page("/")
+    async def cluster() -> None:
+        await _draw(sign_ins, "Cluster", cluster_page)
+
+    @page("/tables")
+    async def tables() -> None:
+        await _draw(sign_ins, "Tables", tables_page)
+
+    @page("/tables/{name}")
+    @page("/tables/{name}/{tab}")
+    async def table(name: str, tab: str = "items") -> None:
+        await _draw(sign_ins, "Tables", partial(_table_page, name, tab.capitalize()))
+
+    @page("/backups")
+    async def backups() -> None:
+        await _draw(sign_ins, "Backups", backups_page)
+
+
+async def _draw(sign_ins: SignIns, section: str, draw: Callable[[PageFrame], Awaitable[None]]) -> None:
+    def sign_out() -> None:
+        sign_ins.remove(session)
+        ui.navigate.reload()
+
+    session = sign_ins.session_of(ui.context.client.request)
+    frame = PageFrame(session, section, sign_out)
+    with frame.content:
+        if refusal := await asyncio.to_thread(session.refusal):
+            sign_in_page(sign_ins, refusal if session.options.signed else "")
+        else:
+            await draw(frame)
+
+
+async def _table_page(name: str, tab: str, frame: PageFrame) -> None:
+    with frame.problem.catching():
+        if tab not in _TABS:
+            raise ValueError("There is no such page")
+        header = TableHeader(frame, await asyncio.to_thread(frame.session.details, name), tab)
+    if not frame.problem.text:
+        await _TABS[tab](header)
+        await header.follow()

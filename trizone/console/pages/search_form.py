@@ -1,0 +1,89 @@
+"""The form that makes a Query, a Scan or a PartiQL statement."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+
+from nicegui import ui
+
+from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.item_actions import KEY_OPERATORS, OPERATORS, Criterion, search
+from trizone.console.model.values import TYPES
+from trizone.console.pages.widgets import ActionButton, ModeSwitch, Redrawn, box, choice_field, text_field
+
+
+class SearchForm:
+    """Enter in a field calls `run`, as Ctrl+Enter does in the statement. Each edit calls `changed`."""
+
+    def __init__(self, table: TableDefinition, run: Callable[[], Awaitable[None]], changed: Callable[[], None]) -> None:
+        self._table = table
+        self._changed = changed
+        self._keys: list[Criterion] = []
+        self._filters: dict[int, Criterion] = {}
+        self._mode = ModeSwitch(("Scan or query", "PartiQL"), self._select)
+        with box("stack") as self._conditions, box("keys"):
+            self._index = choice_field("Table or index", {"": table.name} | {name: name for name in table.indexes}, "")
+            keys = Redrawn("keys key-fields", self._draw_keys)
+        self._statement = ui.textarea("Statement", value=f'SELECT * FROM "{table.name}"', on_change=changed)
+        self._statement.props("outlined dense autogrow spellcheck=false").set_visibility(False)
+        with box("line"):
+            self._run = ActionButton("Run", run, "primary")
+            with box("line") as self._options:
+                ActionButton("Add filter", self._add_filter)
+                self._descending = ui.checkbox("Descending", on_change=changed).props("dense size=sm")
+        for modifier in ("ctrl", "meta"):
+            self._statement.on(f"keydown.{modifier}.enter", self._run.press, [])
+        self._index.on_value_change(lambda: keys.show(self._index.value)).on_value_change(changed)
+        keys.show("")
+
+    def action(self) -> ApiAction:
+        """Raises ValueError and ApiError."""
+        if self._mode.value == "PartiQL":
+            return ApiAction("ExecuteStatement", {"Statement": self._statement.value})
+        filters = list(self._filters.values())
+        return search(self._table, self._index.value, self._keys, filters, descending=bool(self._descending.value))
+
+    def _select(self, mode: str) -> None:
+        self._mode.select(mode)
+        self._statement.visible = mode == "PartiQL"
+        self._conditions.visible = self._options.visible = mode != "PartiQL"
+        self._changed()
+
+    def _draw_keys(self, index: str) -> None:
+        self._keys = [Criterion(name, kind) for name, kind in self._table.key(index).items()]
+        for key in self._keys:
+            if key.name in self._table.key(index, "HASH"):
+                self._connect(text_field(f"{key.name} (partition key)"), key, "value")
+            else:
+                with box("line with-operator"):
+                    self._draw_comparison(key, list(KEY_OPERATORS), f"{key.name} (sort key)")
+
+    def _add_filter(self) -> None:
+        def remove() -> None:
+            del self._filters[row.id]
+            self._changed()
+            ui.run_javascript(f"getHtmlElement({self._run.id}).focus()")
+            row.delete()
+
+        with self._conditions, box("line") as row:
+            criterion = self._filters[row.id] = Criterion()
+            self._connect(text_field("Attribute").props("autofocus"), criterion, "name")
+            self._connect(choice_field("Type", TYPES | {"JSON": "Other, as JSON"}, "S"), criterion, "kind")
+            self._draw_comparison(criterion, list(OPERATORS), "Value")
+            ActionButton("Remove", remove)
+
+    def _draw_comparison(self, criterion: Criterion, operators: Sequence[str], label: str) -> None:
+        def show_operands() -> None:
+            value.visible, upper.visible = len(criterion.operands) > 0, len(criterion.operands) > 1
+
+        operator, value, upper = choice_field("Condition", operators, "="), text_field(label), text_field("and")
+        self._connect(operator, criterion, "operator")
+        self._connect(value, criterion, "value")
+        self._connect(upper, criterion, "upper")
+        operator.on_value_change(show_operands)
+        show_operands()
+
+    def _connect(self, field: ui.input | ui.select, criterion: Criterion, member: str) -> None:
+        field.on_value_change(lambda: setattr(criterion, member, field.value)).on_value_change(self._changed)
+        if isinstance(field, ui.input):
+            field.on("keydown.enter", self._run.press, [])

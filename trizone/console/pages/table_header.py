@@ -1,0 +1,64 @@
+"""The heading and the tabs of a table, and its live description."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from nicegui import ui
+
+from trizone.console.model.actions import TableDefinition
+from trizone.console.model.forms import ActionForm
+from trizone.console.model.table_view import TableDetails
+from trizone.console.pages.form_dialog import FormDialog
+from trizone.console.pages.frame import PageFrame
+from trizone.console.pages.widgets import ActionButton, box, link_tabs, show_state, text
+
+TABS: Final = ("Items", "Overview", "Capacity", "Stream", "Backups")
+REFRESH_S: Final = 0.8
+
+
+class TableHeader:
+    """`details` stays current after `follow`."""
+
+    def __init__(self, frame: PageFrame, details: TableDetails, tab: str) -> None:
+        self.frame, self.session, self.details = frame, frame.session, details
+        self._watchers: list[Callable[[TableDetails], object]] = []
+        name = details.definition.name
+        ui.page_title(f"{name} · Trizone")
+        with box("line"):
+            text(name, tag="h1")
+            state, summary = text(), text(classes="muted")
+        link_tabs({each: f"/tables/{name}/{each.lower()}" for each in TABS}, tab)
+        self.watch(lambda new: show_state(state, new.described["TableStatus"]))
+        self.watch(lambda new: summary.set_text(new.summary))
+
+    @property
+    def table(self) -> TableDefinition:
+        """The current definition."""
+        return self.details.definition
+
+    def watch(self, show: Callable[[TableDetails], object]) -> None:
+        """Call `show` now and after each change."""
+        self._watchers.append(show)
+        show(self.details)
+
+    async def follow(self) -> None:
+        """Start the refreshes."""
+        self._refresh = await self.frame.live(lambda: self.session.details(self.table.name), self._show, REFRESH_S)
+
+    def open_form(self, form: ActionForm) -> None:
+        """Open a dialog that changes the table."""
+        FormDialog(self.session, form, self._refresh)
+
+    def form_button(self, form_of: Callable[[TableDefinition], ActionForm], classes: str = "") -> ActionButton:
+        """A button that has the form's current title, and opens it."""
+        button = ActionButton("", lambda: self.open_form(form_of(self.table)), classes)
+        self.watch(lambda new: button.set_text(form_of(new.definition).title))
+        return button
+
+    def _show(self, details: TableDetails) -> None:
+        if details != self.details:
+            self.details = details
+            for show in self._watchers:
+                show(details)

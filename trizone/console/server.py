@@ -1,0 +1,53 @@
+"""Serves the console on a listening socket."""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+import socket
+import sys
+from pathlib import Path
+
+import uvicorn
+from fastapi import FastAPI
+from nicegui import ui
+
+from trizone.console.guard import OriginGuard
+from trizone.console.pages.routes import add_pages
+from trizone.console.session import CREDENTIAL_VARIABLES, ConsoleSession
+from trizone.console.sign_ins import SignIns
+from trizone.target import Endpoint
+
+STATIC = Path(__file__).parent / "static"
+
+
+def serve(listener: socket.socket, endpoint: Endpoint, region: str, token: str) -> None:
+    """Run until SIGINT or SIGTERM. A browser that presents `token` uses the credentials in the environment."""
+    sign_ins = SignIns(ConsoleSession(endpoint, region), listener.getsockname()[1])
+    if token:
+        credentials = [os.environ.get(name, "") for name in CREDENTIAL_VARIABLES]
+        sign_ins.add(ConsoleSession(endpoint, region, credentials), token)
+    application = FastAPI(openapi_url=None)
+    application.get("/enter")(sign_ins.enter)
+    add_pages(sign_ins)
+    ui.add_head_html(f"<style>{(STATIC / 'console.css').read_text(encoding='utf-8')}</style>", shared=True)
+    ui.run_with(
+        application,
+        title="Trizone",
+        favicon=STATIC / "logo.svg",
+        language="en-US",
+        dark=None,
+        tailwind=False,  # it would compile in the browser on every page
+        binding_refresh_interval=None,
+        gzip_middleware_factory=None,
+        reconnect_timeout=30,
+        show_welcome_message=False,
+    )
+    # Uvicorn raises the signal again when it has stopped. A normal exit deletes the temporary files.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    gc.freeze()
+    config = uvicorn.Config(
+        OriginGuard(application), log_level="warning", proxy_headers=False, timeout_graceful_shutdown=1
+    )
+    uvicorn.Server(config).run([listener])

@@ -1,0 +1,101 @@
+"""One user's access to the cluster. Its methods block, so pages call them in threads."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import os
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from trizone import endpoint_client
+from trizone.api_client import UNSIGNED, ApiClient
+from trizone.cluster import hot_keys
+from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
+from trizone.console.model.table_view import TableDetails, create_request
+from trizone.console.monitor import ClusterMonitor
+from trizone.dynamo.errors import ApiError
+from trizone.errors import CommandError
+from trizone.table_files.schema import schema_of
+from trizone.target import Endpoint
+
+CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+_REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")
+EXPECTED_ERRORS: Final = (ApiError, CommandError, ValueError, OSError)
+"""Bad input, refusals and outages, which pages show to the user."""
+
+
+class ConsoleSession:
+    """`credentials` has the values of `CREDENTIAL_VARIABLES`. Without them, requests are unsigned."""
+
+    def __init__(self, endpoint: Endpoint, region: str, credentials: Sequence[str] = ("", "", "")) -> None:
+        bundle = os.environ.get("AWS_CA_BUNDLE", "") if endpoint.scheme == "https" else ""
+        self.endpoint = endpoint
+        self.options = ClientOptions(str(endpoint), region, any(credentials), bundle and os.path.abspath(bundle))
+        self.variables = {"AWS_REGION": region} | dict(zip(CREDENTIAL_VARIABLES, credentials, strict=True))
+        self.monitor = ClusterMonitor(endpoint, self.variables)
+        self._client = ApiClient(endpoint, self.variables, interactive=True)
+
+    def close(self) -> None:
+        """Forget the credentials, so that pages that are still open lose their access."""
+        self.variables.update(dict.fromkeys(CREDENTIAL_VARIABLES, ""))
+        self._client.close()
+
+    def send(self, action: ApiAction) -> Json:
+        """The response. Raises ApiError."""
+        return self._client.call(action.operation, **action.request)
+
+    def refusal(self) -> str:
+        """Why the cluster does not accept the credentials; empty if it does, or is down."""
+        try:
+            self._client.call("DescribeEndpoints")
+        except ApiError as error:
+            return error.message if error.type in _REFUSALS else ""
+        return ""
+
+    def table_names(self) -> list[str]:
+        """Raises ApiError."""
+        return self._listed("ListTables", {}, "TableNames", "TableName")
+
+    def backups(self, table: str) -> list[Json]:
+        """The backups of one table or of all, newest first. Raises ApiError."""
+        request = {"BackupType": "ALL"} | ({"TableName": table} if table else {})
+        found = self._listed("ListBackups", request, "BackupSummaries", "BackupArn")
+        return sorted(found, key=lambda each: -each["BackupCreationDateTime"])
+
+    def details(self, name: str) -> TableDetails:
+        """Raises ApiError."""
+        described = self._client.call("DescribeTable", TableName=name)["Table"]
+        ttl = self._optional("DescribeTimeToLive", TableName=name)
+        tags = self._optional("ListTagsOfResource", ResourceArn=described["TableArn"])
+        backups = self._optional("DescribeContinuousBackups", TableName=name).get("ContinuousBackupsDescription", {})
+        recovery = backups.get("PointInTimeRecoveryDescription", {})
+        schema = schema_of({"Table": copy.deepcopy(described)} | ttl | tags)
+        request = create_request(schema.request)
+        if described.get("DeletionProtectionEnabled"):
+            request["DeletionProtectionEnabled"] = True
+        recovers = recovery.get("PointInTimeRecoveryStatus") == "ENABLED"
+        return TableDetails(TableDefinition(request, schema.ttl_attribute, recovers), described, ttl, recovery)
+
+    def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
+        """Of the table and its global indexes. Raises CommandError."""
+        request = endpoint_client.AdminRequest("GET", hot_keys.PATH + name)
+        body = endpoint_client.send(self.endpoint, request, self.variables)[1]
+        return msgspec.json.decode(body, type=list[hot_keys.HotKeys])
+
+    def _optional(self, operation: str, **request: str) -> Json:
+        """Empty if a policy denies it, or the table is not active yet."""
+        with contextlib.suppress(ApiError):
+            return self._client.call(operation, **request)
+        return {}
+
+    def _listed(self, operation: str, request: Mapping[str, str], member: str, cursor: str) -> list[Any]:
+        found = []
+        while True:
+            response = self._client.call(operation, **request)
+            found += response[member]
+            if not (last := response.get(f"LastEvaluated{cursor}")):
+                return found
+            request = {**request, f"ExclusiveStart{cursor}": last}

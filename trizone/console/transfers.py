@@ -1,0 +1,89 @@
+"""Exports a search to a file, and imports a file."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import orjson
+
+from trizone.api_client import ApiClient
+from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.paging import all_items
+from trizone.console.session import ConsoleSession
+from trizone.router.formats.typed_csv import Column, columns_of, header_line, item_line
+
+CSV_COLUMNS_MAX: Final = 16_384
+"""The most that Excel opens."""
+REPORT_LINES_MAX: Final = 100
+
+
+class SearchExport:
+    """Writes the whole file before its download starts, so a failure never looks like a short table."""
+
+    def __init__(self, session: ConsoleSession, table: TableDefinition, search: ApiAction) -> None:
+        self.items = 0
+        self._client = ApiClient(session.endpoint, session.variables)
+        self._search = search
+        self._columns: dict[Column, None] = dict.fromkeys(table.key().items())
+
+    def write(self, folder: Path, suffix: str) -> Path:
+        """Write "json" or "csv". Blocks; raises ApiError, ValueError and OSError."""
+        lines = folder / "items.json"
+        with lines.open("wb") as file:
+            for item in all_items(lambda each: self._client.call(each.operation, **each.request), self._search):
+                file.write(orjson.dumps({"Item": item}) + b"\n")
+                self.items += 1
+                if suffix == "csv":
+                    self._columns.update(dict.fromkeys(columns_of(item)))
+                    if len(self._columns) > CSV_COLUMNS_MAX:
+                        raise ValueError(f"The items need more than {CSV_COLUMNS_MAX:,} columns; export them as JSON")
+        return self._as_csv(lines) if suffix == "csv" else lines
+
+    def _as_csv(self, lines: Path) -> Path:
+        path, columns = lines.with_suffix(".csv"), list(self._columns)
+        with lines.open("rb") as source, path.open("w", encoding="utf-8", newline="") as file:
+            file.write(header_line(columns))
+            file.writelines(item_line(columns, orjson.loads(line)["Item"]) for line in source)
+        lines.unlink()
+        return path
+
+    def close(self) -> None:
+        """Stop reading."""
+        self._client.close()
+
+
+def import_words(table: str, file_name: str, encoding: str, numbers: str) -> list[str]:
+    """The arguments of `trizone` that import a file. `numbers` names columns, separated by commas."""
+    options = [f"--number={name.strip()}" for name in numbers.split(",") if name.strip()]
+    options += [f"--encoding={encoding.strip()}"] if encoding.strip() else []
+    return ["table", "import", f"./{file_name}", f"--name={table}", "--append", *options]
+
+
+async def run_import(session: ConsoleSession, folder: Path, words: Sequence[str]) -> tuple[bool, str]:
+    """Run the command that the dialog shows. Returns whether every row was imported, and the report."""
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-P", "-m", "trizone", *words, "--endpoint", str(session.endpoint)),
+        cwd=folder,
+        env={**os.environ, **session.variables, "AWS_CA_BUNDLE": session.options.ca_bundle},
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+        limit=32 << 20,  # a message may quote a whole record
+    )
+    assert process.stdout is not None
+    assert process.stderr is not None
+    lines: list[bytes] = []
+    try:
+        async for line in process.stderr:  # the last one says why an import stopped
+            shortened = line.rstrip()[:500]
+            lines[REPORT_LINES_MAX:] = [b"...", shortened] if len(lines) > REPORT_LINES_MAX else [shortened]
+        report = await process.stdout.read() + b"\n".join(lines)
+        return await process.wait() == 0, report.decode(errors="replace").strip()
+    finally:
+        if process.returncode is None:
+            process.kill()
