@@ -10,7 +10,7 @@ from typing import Final
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.scenarios import bank, storm
 from tests.simulation.scenarios.scenario import Mutate, Outcome
-from tests.simulation.shape import draw_shape
+from tests.simulation.shape import Shape, draw_shape
 
 SECONDS: Final = 4.0
 SPLIT_PAUSE: Final = (0.02, 0.6)
@@ -28,8 +28,8 @@ def draw_plan(seed: int) -> storm.Plan | bank.Plan:
     common = {"seconds": SECONDS, "clients": 4, "think": (0.01, 0.2), "pause": (0.2, 1.4), "shape": shape}
     common |= {"in_memory": random.random() < 0.5, "weights": WEIGHTS}
     if random.random() < 1 / 8:
-        keeps_answers = replace(shape, settings={**shape.settings, "log_keep_seconds": 20.0})
-        common |= {"weights": HARMLESS, "server_errors": False, "shape": keeps_answers}
+        untrimmed = replace(shape, settings=Shape().settings)  # a tiny log would refuse writes and lose first answers
+        common |= {"weights": HARMLESS, "server_errors": False, "shape": untrimmed}
     if random.random() < 1 / 3:
         return bank.Plan(**common)
     features = replace(storm.draw_features(random), indexed=random.random() < 0.5)
