@@ -55,8 +55,8 @@ class _Decompressor(io.RawIOBase):
         return len(data)
 
 
-def text_lines(content: io.BufferedReader, encoding: str = "", length_max: int = RECORD_BYTES_MAX) -> Iterator[str]:
-    """The lines with their endings, which may be LF, CRLF or CR. Raises FileError.
+def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
+    """The decoded content. Raises FileError, and reading it may raise UnicodeError.
 
     A byte order mark overrides `encoding`. Invalid bytes become surrogates, so that they spoil only their own row.
     """
@@ -67,14 +67,19 @@ def text_lines(content: io.BufferedReader, encoding: str = "", length_max: int =
         encoding = "utf-32" if start.startswith(codecs.BOM_UTF32_LE) else "utf-16"
     elif start.startswith(codecs.BOM_UTF8) or not encoding:
         encoding = "utf-8-sig"
-    text = io.TextIOWrapper(content, encoding, errors="surrogateescape", newline="")
+    return io.TextIOWrapper(content, encoding, errors="surrogateescape", newline="")
+
+
+def text_lines(content: io.BufferedReader, encoding: str = "", length_max: int = RECORD_BYTES_MAX) -> Iterator[str]:
+    """The lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError."""
+    text = text_of(content, encoding)
     try:
         while line := text.readline(length_max + 1):
             if len(line) > length_max:
                 raise FileError(RECORD_TOO_LARGE)
             yield line
     except UnicodeError as error:
-        raise FileError(f"The file is not valid {encoding}") from error
+        raise FileError(f"The file is not valid {text.encoding}") from error
 
 
 def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[str]]:

@@ -8,6 +8,7 @@ import json
 from random import Random
 
 import pytest
+from amazon.ion import simpleion
 
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.dynamo.values import canonical_item, dump
@@ -140,3 +141,32 @@ async def test_a_large_object_is_read_in_ranges():
     source = ObjectRows(store, await anext(store.list()))
     rows = [(index, row.item["id"]["S"]) async for index, row in source.rows(ReadOptions(format="CSV"), skip=3)]
     assert rows == [(n, str(n)) for n in range(3, 50)]
+
+
+@pytest.mark.parametrize("member", ["'größe':1", "a:'größe'::[1]", 'a:"größe"'])
+def test_ion_in_another_encoding_needs_its_name(member):
+    text = f"{{Item:{{id:1}}}}\n{{Item:{{{member}}}}}"
+    assert read(text.encode("cp1252"), "ION") == {
+        1: {"id": {"N": "1"}},
+        2: "The text is not valid UTF-8; the rest of the file is skipped",
+    }
+    assert read(text.encode("cp1252"), "ION", encoding="cp1252") == read(text, "ION")
+    assert read(text.encode("utf-16"), "ION") == read(text, "ION")
+
+
+@pytest.mark.parametrize(
+    "form", ['"\\"é%s"', "'\\'%s'", "'''a'\n%s'''", "{{ //99%s }}", '{{"%s"}}', "a%s", "/*'%s*/''", '//"%s\n1']
+)
+def test_ion_refuses_a_huge_integer_but_no_other_run_of_digits(form):
+    digits = "9" * 20_000
+    rows = read(f"{{Item:{{a:{form % digits}}}}} {{Item:{{a:{digits}}}}}", "ION")
+    assert list(rows[1]) == ["a"]
+    assert rows[2].startswith("A number has more than 1,000 digits")
+
+
+def test_binary_ion_reads_like_text_and_reports_a_damaged_name():
+    text = '{Item:{name:word,a:[1,2.5,2e0,true,null,{{AQ==}},{b:"é"}],c:$dynamodb_SS::["x"]}}'
+    binary = simpleion.dumps(simpleion.loads(text))
+    assert read(binary, "ION") == read(text, "ION")
+    assert read(binary, "ION")[1]["c"] == {"SS": ["x"]}
+    assert read(binary.replace(b"Item", b"\xed\xa0\x80m"), "ION")[1].startswith("Invalid Ion")

@@ -29,7 +29,7 @@ def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     load.add_argument("--format", choices=("json", "ion", "csv"), help="of all files (by their extensions)")
     load.add_argument("--delimiter", type=_delimiter, default="", help="of CSV: one character, or tab (detected)")
     load.add_argument("--number", action="append", default=[], metavar="COLUMN", help="a CSV column of numbers")
-    load.add_argument("--encoding", type=_encoding, default="", help="of CSV and JSON, such as cp1252 (UTF-8)")
+    load.add_argument("--encoding", type=_encoding, default="", help="of the files, such as cp1252 (UTF-8)")
     add_target(load, endpoint=True)
     load.set_defaults(run=_import)
 
