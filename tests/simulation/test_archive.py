@@ -319,3 +319,30 @@ async def test_the_late_manifest_of_a_deposed_leader_does_not_count():
     with pytest.raises(NotLeader):
         await old.save(TableManifest(clock=2))
     assert old.saved == await new.folder.manifest() == TableManifest(clock=1)
+
+
+def test_confirming_changes_before_their_upload_is_found(monkeypatch):
+    early = "trizone.autoadmin.archive.changes.ChangeCopy._durable"
+    monkeypatch.setattr(early, lambda self, partition: self._cursors[partition].position)
+    with pytest.raises(AssertionError, match="InvalidRe"):
+        test_an_outage_with_two_splits_delays_no_write_and_loses_nothing()
+
+
+@pytest.mark.parametrize("merge_reorders", [False, True])
+def test_merged_runs_keep_the_order_of_an_items_changes(monkeypatch, merge_reorders):
+    monkeypatch.setattr("trizone.cluster.archive.manifest.MERGED_RUNS", 2)
+    put = TableWriter.put_changes
+    if merge_reorders:
+        monkeypatch.setattr(TableWriter, "put_changes", lambda self, rows, level=0: put(self, rows[::-1], level))
+
+    async def story(world):
+        times = [await world.moment()]
+        for old, new in zip("abcdefgh", "bcdefghi", strict=True):
+            await world.put(new)
+            await world.call("DeleteItem", TableName=TABLE, Key={"id": {"S": old}})
+            times.append(await world.moment())
+        await world.until(lambda: len(world.objects()) <= 3)
+        found = [await world.restored(times[at]) for at in (3, 8)]
+        assert (found != ["d", "i"]) == merge_reorders, found
+
+    run(story)

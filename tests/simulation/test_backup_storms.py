@@ -8,12 +8,14 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.shape import Shape
 from trizone.autoadmin.archive.changes import ChangeCopy
-from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive.manifest import pruned
 
-CALM = BackupsPlan(seconds=8, weights={"hand over": 1, "kill router": 1}, in_memory=True)
-_take, _put_changes = ChangeCopy._take, TableWriter.put_changes
+CALM = BackupsPlan(
+    seconds=5, weights={"hand over": 1}, in_memory=True, shape=Shape(partitions=1, split_pause=(0.5, 1.5))
+)
+_take = ChangeCopy._take
 
 
 def _skip_sealed(self, partition, found, asked_at):
@@ -29,15 +31,7 @@ def _keep_later_changes(time, known, change):
 MUTANTS = {
     "changes during a snapshot are not undone": ("cluster.archive.history.state_at", _keep_later_changes),
     "a parent's last changes are skipped": ("autoadmin.archive.changes.ChangeCopy._take", _skip_sealed),
-    "changes are confirmed before their upload": (
-        "autoadmin.archive.changes.ChangeCopy._durable",
-        lambda self, partition: self._cursors[partition].position,
-    ),
     "the nodes' clocks are trusted": ("autoadmin.archive.changes.timed", lambda rows, _through, _now: rows),
-    "a merge reorders an item's changes": (
-        "autoadmin.archive.writer.TableWriter.put_changes",
-        lambda self, rows, level=0: _put_changes(self, rows[::-1] if level else rows, level),
-    ),
     "pruning forgets backups": (
         "autoadmin.archive.upkeep.pruned",
         lambda manifest, wanted: pruned(manifest, wanted[-1:]),

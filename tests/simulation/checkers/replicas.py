@@ -181,12 +181,20 @@ def _unequal_parents(cluster: SimulatedCluster, members: list[HostedReplica]) ->
     """Each node releases a sealed partition's items at its own time, so only the other rows are compared."""
     first, *others = members
     for other in others:
-        for name, prefix in (("named rows", layout.meta_key(b"")), ("change rows", layout.CHANGE)):
-            yield from differences(name, _rows_with(first, prefix), _rows_with(other, prefix))
+        named = layout.meta_key(b"")
+        yield from differences("named rows", _rows_with(first, named), _rows_with(other, named))
+        yield from differences("change rows", _unread_changes(first), _unread_changes(other))
     sealed_at = cluster.agreed.seals[first.partition_id].position
     for key, _, position in writes(agreed_entries(cluster, first)):
         if position > sealed_at:
             yield f"{key.hex()} was written at {position}, after the seal at {sealed_at}"
+
+
+def _unread_changes(hosted: HostedReplica) -> dict[bytes, bytes]:
+    """Rows that all readers have passed are deleted a few per batch, and replicas batch differently."""
+    readers = hosted.partition.readers
+    first = layout.change_key(readers.passed + 1)
+    return {key: row for key, row in _rows_with(hosted, layout.CHANGE).items() if readers and key >= first}
 
 
 def ids_of(hosted: HostedReplica) -> dict[int, int]:

@@ -16,7 +16,7 @@ from unittest.mock import patch
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.simulation.client import SimulatedClient
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
-from tests.simulation.shape import draw_shape
+from tests.simulation.shape import Shape, draw_shape
 from tests.simulation.simulated_machine import START_OF_TIME, SimulatedClock
 from trizone.cluster.jobs import JOBS
 
@@ -36,7 +36,7 @@ SMALL = {
     "storagenode.state.archive_reads.SLICE_ITEMS": 4,
     "storagenode.state.change_slices.SLICE_ITEMS": 16,
 }
-"""Sizes with which a few seconds of writes lead to merges, lists of runs, new snapshots and sweeps."""
+"""Sizes with which a few seconds of writes lead to lists of runs, new snapshots and sweeps."""
 
 
 @contextmanager
@@ -56,6 +56,7 @@ class BackupsPlan(StormPlan):
     seconds: float = 15.0
     clients: int = 4
     think: tuple[float, float] = (0.002, 0.06)
+    shape: Shape | None = None
 
 
 def run_backups(seed, plan=BackupsPlan(), mutate=nullcontext):
@@ -68,7 +69,8 @@ class _Backups(Scenario):
         self._exact, self._recovers = seed % 2 == 1, seed % 4 != 0
         if self._exact:
             plan = replace(plan, weights={**plan.weights, "calendar jump": 0})
-        super().__init__(seed, plan, replace(draw_shape(Random(f"{seed}/shape")), split_pause=(1.0, 5.0)), folder)
+        shape = plan.shape or replace(draw_shape(Random(f"{seed}/shape")), split_pause=(1.0, 5.0))
+        super().__init__(seed, plan, shape, folder)
         for member in self.cluster.members if self._exact else ():
             member.clock = SimulatedClock()
         self._history, self._random = WriteHistory(), self.cluster.random("backups")
