@@ -177,6 +177,9 @@ def test_copied_terraform_creates_the_same_table(session, api, tmp_path):
     tofu = installed(KNOWN["opentofu"]) / "conda"
     table = replace(described(session, api, "terraform"), ttl_attribute="${expires}", recovery=True)
     (tmp_path / "main.tf").write_text(snippets(ApiAction("CreateTable", {}, table), session.options)["Terraform"])
+    source = next(tofu.glob("plugins/*/*/aws")).relative_to(tofu / "plugins")  # the installed provider
+    providers = {"terraform": {"required_providers": {"aws": {"source": str(source)}}}}
+    (tmp_path / "providers.tf.json").write_text(json.dumps(providers))
     run([tofu / "bin/tofu", "init", f"-plugin-dir={tofu}/plugins"], tmp_path)
     run([tofu / "bin/tofu", "apply", "-auto-approve", "-no-color"], tmp_path)
     created = active(session, table.name)

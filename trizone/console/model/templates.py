@@ -10,7 +10,7 @@ from trizone.console.model.actions import ClientOptions, Json, TableDefinition
 
 
 def cloudformation(table: TableDefinition) -> str:
-    """A template in JSON."""
+    """A template in JSON. Tools read it as YAML, which has no escaped surrogate pairs."""
     properties = dict(table.request)
     if stream := properties.pop("StreamSpecification", None):
         properties["StreamSpecification"] = {"StreamViewType": stream["StreamViewType"]}
@@ -19,7 +19,7 @@ def cloudformation(table: TableDefinition) -> str:
     if table.recovery:
         properties["PointInTimeRecoverySpecification"] = {"PointInTimeRecoveryEnabled": True}
     resources = {"Table": {"Type": "AWS::DynamoDB::Table", "Properties": properties}}
-    return json.dumps({"AWSTemplateFormatVersion": "2010-09-09", "Resources": resources}, indent=2)
+    return json.dumps({"AWSTemplateFormatVersion": "2010-09-09", "Resources": resources}, indent=2, ensure_ascii=False)
 
 
 def terraform(table: TableDefinition, options: ClientOptions) -> str:
