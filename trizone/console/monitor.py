@@ -22,6 +22,8 @@ from trizone.target import Endpoint
 
 EVENTS_KEPT: Final = 100
 QUICK_SURVEYS_MAX: Final = 20
+QUICK_PARTITIONS_MAX: Final = 300
+"""With more, healthy nodes may miss the quick survey and would have to report twice."""
 FAULTS_ANSWER_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
 UNWATCHED_S: Final = 30.0
@@ -68,15 +70,18 @@ class ClusterMonitor:
 
     def _survey(self, old: ClusterPicture | None) -> ClusterPicture:
         """A frozen node delays a full survey by seconds. The quick one counts if no other node misses it."""
-        faults = self._active_faults()
-        stopped = stopped_nodes(faults).keys()
-        if absent := stopped | (_absent(old) if old else set()):
-            quick = ClusterPicture(endpoint_status(self._endpoint, QUICK_PATH, self._variables), faults)
+        absent = _absent(old) if old else set()
+        if old is None or absent or len(old.status.partitions) <= QUICK_PARTITIONS_MAX:
+            quick = self._read(QUICK_PATH)
             # A node that is only slow would miss every quick survey, so some of them are repeated in full.
             self._quick_surveys += 1
-            if _absent(quick) <= (absent if self._quick_surveys % QUICK_SURVEYS_MAX else stopped):
+            excused = absent if self._quick_surveys % QUICK_SURVEYS_MAX else set()
+            if _absent(quick) <= excused | stopped_nodes(quick.faults).keys():
                 return quick
-        return ClusterPicture(endpoint_status(self._endpoint, PATH, self._variables), faults)
+        return self._read(PATH)
+
+    def _read(self, path: str) -> ClusterPicture:
+        return ClusterPicture(endpoint_status(self._endpoint, path, self._variables), self._active_faults())
 
     def _active_faults(self) -> list[FaultStatus] | None:
         request = endpoint_client.AdminRequest("GET", FAULTS_PATH, timeout_s=FAULTS_ANSWER_S)
