@@ -77,7 +77,7 @@ def asks_of(
         return
     action = f"dynamodb:{operation}"
     arns = _Arns(region, account_id)
-    name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("SourceTableName")
+    name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("GlobalTableName")
     if operation in _ON_RESOURCE:
         name = body.get("ResourceArn")
     if isinstance(name, str):

@@ -480,3 +480,9 @@ def test_permission_to_tag_a_table_does_not_cover_its_stream():
     assert may(who, "TagResource", {"ResourceArn": ORDERS})
     assert not may(who, "TagResource", {"ResourceArn": f"{ORDERS}/stream/1"})
     assert not may(who, "TagResource", {"ResourceArn": f"{ORDERS}/stream/1", "TableName": "Orders"})
+
+
+@pytest.mark.parametrize("operation", ["CreateGlobalTable", "UpdateGlobalTable", "UpdateGlobalTableSettings"])
+def test_a_global_table_operation_is_authorized_on_its_table(operation):
+    (ask,) = asks_of(operation, {"GlobalTableName": "orders"}, "us-east-1")
+    assert (ask.resource, ask.table) == ("arn:aws:dynamodb:us-east-1:000000000000:table/orders", "orders")
