@@ -15,7 +15,7 @@ from typing import Any, Final
 import orjson
 
 from trizone import endpoint_client
-from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.errors import CommandError
 from trizone.request_watch import router_endpoints
 from trizone.target import Endpoint
@@ -54,7 +54,10 @@ class ApiClient:
             "x-amz-target": f"DynamoDB{'Streams' if operation in STREAM_OPERATIONS else ''}_20120810.{operation}",
             "amz-sdk-invocation-id": str(uuid.uuid4()),
         }
-        body, retries = orjson.dumps(request), 0
+        try:
+            body, retries = orjson.dumps(request), 0
+        except orjson.JSONEncodeError as error:
+            raise validation(f"A name or value cannot be sent: {error}") from None
         while True:
             self.pause(0.02 * (2**retries - 1))
             try:

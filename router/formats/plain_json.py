@@ -50,13 +50,17 @@ def parse_plain(text: str) -> AttributeValue:
 def parse_exact(text: str) -> Any:
     """JSON whose numbers stay strings. Raises ValueError, also if an object repeats a name."""
     try:
-        return json.loads(
+        value = json.loads(
             text,
             parse_float=ExactNumber,
             parse_int=ExactNumber,
             parse_constant=ExactNumber,
             object_pairs_hook=_distinct,
         )
+        _quoted(value).encode()
+        return value
+    except UnicodeEncodeError:
+        raise ValueError("The text has a \\u escape that is only half of a character") from None
     except json.JSONDecodeError as error:
         raise ValueError(f"Invalid JSON at line {error.lineno}, column {error.colno}: {error.msg}") from None
     except RecursionError:

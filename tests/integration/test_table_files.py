@@ -162,3 +162,20 @@ def test_mistakes_get_one_sentence(client, table, tmp_path, monkeypatch):
         assert (code > 0, message in output, output.count("\n")) == (True, True, 1), output
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     assert "Set AWS_ACCESS_KEY_ID" in table("export", "any", tmp_path)[1]
+
+
+def test_a_misspelled_number_column_imports_nothing(client, table, name, tmp_path):
+    (tmp_path / "a.csv").write_text("id,price\n" + "a,\n" * 200 + "b,2\n")
+    command = ("import", tmp_path, "--name", name, "--key", "id", "--number")
+    code, output = table(*command, "Price")
+    assert (code, name in client.list_tables()["TableNames"]) == (2, False)
+    assert "No row has a value for 'Price'" in output
+    assert table(*command, "price")[0] == 0
+
+
+def test_text_that_is_not_unicode_and_a_link_loop_are_reported(table, name, tmp_path):
+    (tmp_path / "a.csv").write_text('id (S),a (L)\n1,"[""\\ud800""]"\n2,[]\n')
+    assert "is no table name" in table("import", tmp_path, "--name", "gr\udcf6sse")[1]
+    assert "a.csv:2: The text has a \\u escape" in table("import", tmp_path, "--name", name, "--key", "id")[1]
+    (tmp_path / "loop").symlink_to("loop")
+    assert "cannot be written" in table("export", name, tmp_path / "loop")[1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -38,7 +39,7 @@ def export_table(client: ApiClient, name: str, folder: Path, export_format: Expo
         table_id=table["TableId"],
         started=now,
         time=now,
-        bucket=printable(folder.resolve().name),
+        bucket=printable(os.path.basename(os.path.realpath(folder))),
         format=export_format,
     )
     store = FolderStore(folder, create=True)

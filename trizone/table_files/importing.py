@@ -12,6 +12,7 @@ from typing import Any, Final
 import orjson
 
 from trizone.api_client import ApiClient
+from trizone.cluster.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import ScalarType, Table
 from trizone.errors import CommandError
@@ -56,6 +57,7 @@ def _import(client: ApiClient, files: _Input, arguments: argparse.Namespace) -> 
             "The files do not name the table's key; add --key NAME and perhaps --sort-key NAME, or --schema with "
             f"the output of aws dynamodb describe-table. Attributes: {names}."
         )
+    files.check_number_columns(schema.table.keys.attributes)
     rounds = files.rounds(schema.table)
     first = next(rounds)
     if not first and files.errors:
@@ -114,6 +116,18 @@ class _Input:
                 if isinstance(value, dict) and (kinds := value.keys() & {"S", "N", "B"}):
                     types.setdefault(name, min(kinds))
         return types
+
+    def check_number_columns(self, keys: tuple[str, ...]) -> None:
+        """A misspelled --number would import its column as strings. Raises CommandError."""
+        unseen, has_items = set(self._arguments.number), False
+        for _, row in self._rows(keys, {}) if unseen else ():
+            if isinstance(row.item, dict):
+                unseen, has_items = unseen - row.item.keys(), True
+                if not unseen:
+                    return
+        if has_items:
+            hint = printable(suggestion(closest(min(unseen), self.sample(keys))))
+            raise CommandError(f"No row has a value for {min(unseen)!r}; give --number once for each column.{hint}")
 
     def rounds(self, table: Table) -> Iterator[list[Any]]:
         """Lists of write requests with distinct keys. Only the last may be empty."""

@@ -28,10 +28,7 @@ def parse_item(text: str, *, typed: bool) -> Item:
     item = parse_exact(text) if typed else parse_plain(text).get("M")
     if not isinstance(item, dict):
         raise ValueError("An item must be a JSON object")
-    try:
-        return canonical_item(json.loads(json.dumps(item, ensure_ascii=False).encode()))
-    except UnicodeEncodeError:
-        raise ValueError("The item has a \\u escape that is only half of a character") from None
+    return canonical_item(json.loads(json.dumps(item)))
 
 
 def parse_value(kind: str, text: str) -> AttributeValue:
