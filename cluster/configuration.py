@@ -129,7 +129,9 @@ def _value(text: str, hint: Any, variable: str) -> Any:
     try:
         return msgspec.to_builtins(msgspec.convert(text, hint, strict=False))
     except msgspec.ValidationError as error:
-        raise SettingsError(f"The environment variable {variable} has a wrong value: {_small(str(error))}.") from error
+        raise SettingsError(
+            f"The environment variable {variable} has a wrong value: {problem_text(str(error))}."
+        ) from error
 
 
 # --- errors ---
@@ -154,7 +156,7 @@ def _sentence(kind: type[Settings], problem: str, layers: Sequence[tuple[str, di
     source = _source(member, layers)
     of = "" if source.startswith("The environment variable") else f" for {member}"
     hint = " Put it in quotes." if problem == "Expected `str`, got `int`" else ""
-    return f"{source} has a wrong value{of}: {_small(problem)}.{hint}"
+    return f"{source} has a wrong value{of}: {problem_text(problem)}.{hint}"
 
 
 def _source(name: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
@@ -162,7 +164,8 @@ def _source(name: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
     return next((source for source, layer in reversed(layers) if name in layer), "")
 
 
-def _small(problem: str) -> str:
+def problem_text(problem: str) -> str:
+    """msgspec's message as part of a sentence, with a description in place of each pattern."""
     for pattern, form in FORMS.items():
         problem = problem.replace(f"`str` matching regex {pattern!r}", form)
     return f"{problem[0].lower()}{problem[1:].replace('`', '')}"

@@ -6,6 +6,7 @@ The text below a setting is its entry in docs/configuration.md.
 from __future__ import annotations
 
 from typing import Annotated, Literal, TypeVar
+from urllib.parse import unquote, urlsplit
 
 import msgspec
 from msgspec import Meta
@@ -320,6 +321,7 @@ def check_settings(settings: Settings) -> None:
     """Check the rules that the types cannot express. Raises SettingsError."""
     _check_ports(settings)
     _check_s3(settings)
+    _check_whole_numbers(settings)
     for name in ("join_token", "regions_token"):
         if 0 < len(getattr(settings, name, "")) < JOIN_TOKEN_CHARACTERS_MIN:
             raise SettingsError(f"{name} is too short: it has at least {JOIN_TOKEN_CHARACTERS_MIN} characters.")
@@ -349,7 +351,26 @@ def check_settings(settings: Settings) -> None:
         _check_log_segments(settings.log_segment_bytes)
 
 
+def _check_whole_numbers(settings: Settings) -> None:
+    """Auto-admin sends its limits to all processes, which compute with them."""
+    for name in settings.__struct_fields__ if isinstance(settings, AutoAdminSettings) else ():
+        if isinstance(value := getattr(settings, name), int) and value >= 2**63:
+            raise SettingsError(f"{name} can be at most {2**63 - 1}.")
+
+
+def _has_host_and_port(url: str) -> bool:
+    try:
+        parts = urlsplit(url)
+        return bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
+
+
 def _check_s3(settings: Settings) -> None:
+    if "\0" in unquote(settings.archive) or any(each < " " for each in settings.archive):
+        raise SettingsError(f"archive has a control character: {settings.archive!r}.")
+    if settings.s3_endpoint and not _has_host_and_port(settings.s3_endpoint):
+        raise SettingsError(f"s3_endpoint has a wrong host or port: {settings.s3_endpoint}.")
     if settings.archive.startswith("s3:") and not settings.s3_endpoint:
         raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
     if bool(settings.s3_access_key_id) != bool(settings.s3_secret_access_key):

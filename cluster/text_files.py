@@ -34,6 +34,8 @@ def parse_toml(content: bytes) -> dict[str, Any]:
     except tomllib.TOMLDecodeError as error:
         last_line = text.rstrip("\n").count("\n") + 1
         raise TextError(str(error).replace("at end of document", f"at the end of line {last_line}")) from None
+    except (ValueError, RecursionError):
+        raise TextError("a number is too long, or a value is nested too deeply") from None
 
 
 def closest(name: str, known: Iterable[str]) -> str | None:

@@ -18,8 +18,15 @@ from typing import Any, Literal, Self, TypeVar, get_type_hints
 import msgspec
 import uvloop
 
+from trizone.cluster.configuration import problem_text
 from trizone.cluster.memory_transport import MemoryNetwork
-from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.settings import (
+    AutoAdminSettings,
+    RouterSettings,
+    SettingsError,
+    StorageNodeSettings,
+    check_settings,
+)
 from trizone.composition import zones_of
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.faults import Faults
@@ -87,6 +94,10 @@ class Cluster:
         self._router_settings = _checked(settings, ROUTER_SETTINGS, RouterSettings)
         self._admin_settings = _checked(settings, ADMIN_SETTINGS, AutoAdminSettings)
         self._node_settings = _checked(settings, NODE_SETTINGS, StorageNodeSettings)
+        try:
+            check_settings(RouterSettings(cluster_id="any", **self._router_settings))
+        except SettingsError as error:
+            raise ValueError(str(error).rstrip(".")) from None
         self.region = region
         self._auto_admins = auto_admins
         self._credentials = credentials
@@ -289,5 +300,5 @@ def _checked(settings: Mapping[str, Any], names: tuple[str, ...], kind: type) ->
         try:
             checked[name] = msgspec.convert(settings[name], get_type_hints(kind, include_extras=True)[name])
         except msgspec.ValidationError as error:
-            raise ValueError(f"the setting {name} cannot be {settings[name]!r}: {error}") from None
+            raise ValueError(f"the setting {name} cannot be {settings[name]!r}: {problem_text(str(error))}") from None
     return checked

@@ -67,7 +67,7 @@ def _key(values: list[str] | None) -> object:
         return values
     try:
         return json.loads(values[0], parse_float=str, parse_int=str)
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise CommandError(f'--at is not valid JSON ({error}). A key looks like {{"pk": {{"S": "a"}}}}.') from None
 
 

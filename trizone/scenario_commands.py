@@ -36,7 +36,8 @@ def add_scenario_commands(commands: argparse._SubParsersAction[Parser]) -> None:
 def _run(arguments: argparse.Namespace) -> int:
     scenario = read_scenario(arguments.file)
     path = arguments.report or Path(f"{scenario.name}-report.html")
-    if os.path.isdir(path) or not os.access(path.parent, os.W_OK) or path.resolve() == Path(arguments.file).resolve():
+    writable = os.path.isdir(path.parent) and os.access(path if os.path.exists(path) else path.parent, os.W_OK)
+    if not writable or os.path.isdir(path) or os.path.realpath(path) == os.path.realpath(arguments.file):
         raise CommandError(f"The report cannot be written to {path}; name another file with --report.")
 
     from trizone.scenario.report import CHECK_COLUMNS, check_rows, html_report, totals

@@ -19,6 +19,7 @@ from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.errors import CommandError
+from trizone.terminal import printable
 
 POLL_S = 0.05
 
@@ -28,7 +29,7 @@ async def start_split(admin: AdminConnection, name: str, at: object = None, part
     topology = await admin.topology()
     tables = {shown_name(topology, record.table): record.table for record in topology.tables.values()}
     if name not in tables:
-        raise validation(f"There is no table or global index {name}.{suggestion(closest(name, tables))}")
+        raise validation(f"There is no table or global index {printable(name)}.{suggestion(closest(name, tables))}")
     request = admin_pb2.SplitRequest(
         cluster_id=admin.cluster_id,
         job=f"{SPLIT_JOB}-{secrets.token_hex(6)}",
@@ -76,7 +77,8 @@ def cut_at(table: Table, at: object) -> bytes:
 def _typed(name: str, kind: str, value: object) -> dict[str, Any]:
     if isinstance(value, Mapping):
         value = value.get(kind)
-    if value is None or value in ("", b"") or (isinstance(value, bytes) and kind != "B"):
+    is_scalar = value is not None and not isinstance(value, bool | list | tuple | set | Mapping)
+    if not is_scalar or value in ("", b"") or (isinstance(value, bytes) and kind != "B"):
         raise validation(f"The key attribute {name} needs a value of type {kind} that is not empty")
     text = b64encode(value).decode() if isinstance(value, bytes) else str(value)
     if text.encode(errors="replace").decode() != text:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import sys
 import time
 from collections.abc import Collection
 
@@ -11,14 +12,14 @@ from msgspec.structs import replace
 
 from trizone.admin_calls import AdminConnection
 from trizone.cluster.archive.catalog_copy import CATALOGS, LATEST, copy_of
-from trizone.cluster.archive.encoding import encode_document
+from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, Backup
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster_backups.copies import POLL_S, checked_client, copy_names, read_copy, shown_time
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.terminal import counted, print_table
+from trizone.terminal import counted, print_table, printable
 
 
 async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str | None) -> None:
@@ -60,7 +61,11 @@ async def show_backups(store: ObjectStore) -> None:
     """Print one line for each name that a restore accepts."""
     rows = []
     for name in await copy_names(store):
-        copy = await read_copy(store, name)
+        try:
+            copy = await read_copy(store, name)
+        except ArchiveDamagedError:
+            print(printable(f"{CATALOGS}{name}: skipped, because it is damaged or no backup"), file=sys.stderr)
+            continue
         rows.append((name, shown_time(copy.time), copy.root, len(copy.tables), len(copy.users)))
     if rows:
         print_table(("name", "written", "cluster", "tables", "users"), sorted(rows, key=lambda row: row[1]))
