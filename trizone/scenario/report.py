@@ -13,8 +13,9 @@ from trizone.scenario.verdicts import ScenarioCheck, ScenarioRun
 CHECK_COLUMNS = ("result", "expected", "observed")
 _STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #222; max-width: 960px; margin: 2em auto; padding: 0 1em }
-table { border-collapse: collapse; margin: 1em 0 }
+table { border-collapse: collapse; margin: 1em 0; display: block; overflow-x: auto }
 th, td { text-align: left; padding: .25em 2em .25em 0; border-bottom: 1px solid #ddd; overflow-wrap: break-word }
+@media (max-width: 600px) { th, td { padding-right: .6em; font-size: 12px } }
 .passed { color: #1a7f37 } .failed { color: #c8372d }
 """
 
