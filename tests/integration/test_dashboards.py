@@ -20,6 +20,7 @@ from tests.integration.monitoring import (
     targets_of,
     values_of,
 )
+from trizone.faults import Faults
 
 ROOT = Path(__file__).parents[2]
 DASHBOARDS = sorted((ROOT / "deploy" / "grafana" / "dashboards").glob("*.json"))
@@ -38,9 +39,13 @@ def metrics_named_in_the_docs() -> set[str]:
 @pytest.mark.timeout(240)
 def test_every_panel_has_data(tmp_path: Path) -> None:
     data = tmp_path / "cluster"
-    with running("--port", "0", "--data", str(data), "--regions", f"{EAST},{WEST}") as up:
+    with running("--port", "0", "--data", str(data), "--regions", f"{EAST},{WEST}", "--throttling", "dynamodb") as up:
         client = client_of(up.endpoint())
         make_table(client)
+        for kind in ("throttle", "conflict"):
+            Faults(client.meta.endpoint_url, ("any", "any")).add(kind, next=1)
+        with pytest.raises(client.exceptions.TransactionConflictException):
+            client.delete_item(TableName=TABLE, Key={"pk": {"S": "a"}})
         client.update_table(TableName=TABLE, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
         with scraping(tmp_path, targets_of(data / EAST, data / WEST)) as prometheus, load(client):
             missing = expressions_of(DASHBOARDS)
