@@ -28,7 +28,7 @@ def chart(run: ScenarioRun) -> str:
     def by_bar(points: Iterable[tuple[float, float]]) -> list[list[float]]:
         found: list[list[float]] = [[] for _ in range(bars)]
         for moment, value in points:
-            if moment >= run.began:
+            if 0 <= moment - run.began <= seconds:  # a call may begin while the program is being stopped
                 found[int((moment - run.began) / step)].append(value)
         return found
 

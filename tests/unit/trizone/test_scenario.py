@@ -8,6 +8,7 @@ import pytest
 
 from trizone.cluster.faults.model import Fault
 from trizone.errors import CommandError
+from trizone.scenario.chart import chart
 from trizone.scenario.definition import Expectations, Scenario, TimedFault, read_scenario, shipped
 from trizone.scenario.durability import TableContent, audit
 from trizone.scenario.history import calls_of, seen
@@ -123,3 +124,10 @@ def test_the_shipped_and_documented_scenarios_are_valid(tmp_path):
     page = (Path(__file__).parents[3] / "docs/scenarios.md").read_text()
     (tmp_path / "s.toml").write_text(re.search(r"```toml\n(.*?)```", page, re.DOTALL)[1])
     assert [bool(read_scenario(name).timeline) for name in (*shipped(), str(tmp_path / "s.toml"))] == [True] * 6
+
+
+def test_the_chart_leaves_out_a_call_that_began_after_the_run():
+    def drawn(calls):
+        return chart(ScenarioRun(read_scenario("throttling"), 0, 1, None, [], [], calls, audit([], {})))
+
+    assert drawn([[seen(5, 6, "ListTables", b"{}", None)]]) == drawn([])
