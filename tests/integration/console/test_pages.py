@@ -28,7 +28,8 @@ def up(tmp_path_factory):
     data = tmp_path_factory.mktemp("console") / "data"
     with running("--port", "0", "--data", str(data), "--console", "--leaders", "spread") as started:
         yield started
-    assert (data / "logs/console.log").read_text() == ""
+    logged = (data / "logs/console.log").read_text().splitlines()
+    assert [line for line in logged if not line.startswith("Payload size ")] == []
 
 
 @pytest.fixture(scope="module")
@@ -170,6 +171,17 @@ def test_an_item_is_edited_unless_it_has_changed(page, url, api):
     press(page, "Delete item")
     expect(page.locator("tbody tr")).to_have_count(1)
     assert stored(api, "edited") == [key("b")]
+
+
+def test_a_paste_beyond_the_message_limit_is_saved(page, url, api):
+    new_table(api, "pasted", [key("a")])
+    visit(page, f"{url}/tables/pasted")
+    page.evaluate("() => { console.error = () => {} }")  # NiceGUI logs the message that it drops
+    press(page, "a")
+    write_item(page, json.dumps({"pk": "a", "sk": 0, "v": "é" * 150_000}))
+    press(page, "Save")
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert api.call("GetItem", TableName="pasted", Key=key("a"), ConsistentRead=True)["Item"]["v"]["S"] == "é" * 150_000
 
 
 def test_the_keyboard_is_enough(page, url, api):

@@ -19,6 +19,9 @@ from trizone.dynamo.values import Item
 
 PLAIN: Final = "Plain values"
 TYPED: Final = "DynamoDB JSON"
+PIECE_LENGTH: Final = 100_000
+TEXT_LENGTH_MAX: Final = 8_000_000
+BROWSER_ANSWER_S: Final = 30.0
 CHANGED: Final = "The item has changed since you opened it, so nothing was written. Reload shows its current version."
 
 
@@ -74,8 +77,20 @@ class ItemEditor:
         self._mode.select(mode)
         self._editor.value = item_text(item, list(self._table.key()), typed=mode == TYPED)
 
-    def _convert(self, mode: str) -> None:
+    async def _fetch_text(self) -> None:
+        """NiceGUI drops a message of over 1 MB, so after a large paste only the browser has the editor's text."""
+        characters, fetched = f"[...getElement({self._editor.id}).editor.state.doc.toString()]", ""
+        for start in range(0, TEXT_LENGTH_MAX, PIECE_LENGTH):
+            code = f"{characters}.slice({start}, {start + PIECE_LENGTH}).join('')"
+            fetched += await self._editor.client.run_javascript(code, timeout=BROWSER_ANSWER_S)
+            if len(fetched) < start + PIECE_LENGTH:
+                self._editor.value = fetched
+                return
+        raise ValueError("The text is too long for an item of at most 400 KB")
+
+    async def _convert(self, mode: str) -> None:
         with self._problem.catching():
+            await self._fetch_text()
             self._show(self._item(), mode)
 
     def _duplicate(self) -> None:
@@ -93,12 +108,15 @@ class ItemEditor:
             self._show(stored, self._mode.value)
 
     async def _save(self) -> None:
-        await self._write(self._action)
+        with self._problem.catching():
+            await self._fetch_text()
+            await self._write(self._action())
 
     def _confirm_deletion(self) -> None:
         async def delete() -> None:
             confirmation.close()
-            await self._write(lambda: action)
+            with self._problem.catching():
+                await self._write(action)
 
         action = item_actions.delete_item(self._table, self._old or {})
         with sheet("Delete item") as confirmation:
@@ -108,11 +126,10 @@ class ItemEditor:
                 ActionButton("Cancel", confirmation.close).props("autofocus")
             CodePanel(self._session.options).show(action)
 
-    async def _write(self, build: Callable[[], ApiAction]) -> None:
-        with self._problem.catching():
-            await asyncio.to_thread(self._send_if_unchanged, build())
-            self._dialog.close()
-            await self._done()
+    async def _write(self, action: ApiAction) -> None:
+        await asyncio.to_thread(self._send_if_unchanged, action)
+        self._dialog.close()
+        await self._done()
 
     def _send_if_unchanged(self, action: ApiAction) -> None:
         """The read finds added attributes, which the request's condition cannot name."""

@@ -25,7 +25,8 @@ class SearchForm:
             self._index = choice_field("Table or index", {"": table.name} | {name: name for name in table.indexes}, "")
             keys = Redrawn("keys key-fields", self._draw_keys)
         self._statement = ui.textarea("Statement", value=f'SELECT * FROM "{table.name}"', on_change=changed)
-        self._statement.props("outlined dense autogrow spellcheck=false").set_visibility(False)
+        # NiceGUI would drop a text of over 1 MB, and Run would then repeat the previous statement.
+        self._statement.props("outlined dense autogrow spellcheck=false maxlength=100000").set_visibility(False)
         with box("line"):
             self._run = ActionButton("Run", run, "primary")
             with box("line") as self._options:
