@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from trizone.cluster.splits import INTERNAL_NAME
+from trizone.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 if TYPE_CHECKING:
     from trizone.nodes import NodeStatus
-    from trizone.status_model import health_of
-from trizone.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
