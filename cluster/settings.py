@@ -72,6 +72,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     endpoint is on loopback."""
     archive: Annotated[str, Meta(pattern=ARCHIVE)] = ""
     """The cluster's archive, which all its servers must share. `trizone up` uses `archive/` in its data directory."""
+    archive_reserve_bytes: Bytes = 512 << 20
+    """Free space that a file:// archive and its buckets leave on their disk, which storage nodes may share."""
     s3_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
     """The S3-compatible server with the buckets of exports and imports, and with an s3:// archive. Empty: buckets are
     the folders in `buckets/` of the archive."""

@@ -11,6 +11,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.archive.needs import needs_of
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.member import NotLeader
 from trizone.autoadmin.record_changes import with_records
@@ -47,18 +48,22 @@ class FolderClaim:
             await self.store.get(_marker(self.root))
         except NoSuchKeyError:
             raise StoreUnavailableError(
-                f"The archive lacks {_marker(self.root)}: mount the folder that all servers share or, if its contents "
-                "are lost, create that file"
+                f"The archive lacks {_marker(self.root)}: check the setting archive and its mount, and copy the "
+                "contents if you moved it. To start again without them, create that file"
             ) from None
         if not self._has_lease():
             raise NotLeader
 
 
 async def take_claim(control: Control, store: ObjectStore, location: str, random: RandomSource) -> FolderClaim:
-    """Claim the folder, and create it on first use. Raises ObjectStoreError and the errors of `Control.change`."""
+    """Claim the folder, and create it on first use. Raises ObjectStoreError and the errors of `Control.change`.
+
+    A changed location may be a mistake, and starting over there would end every recovery window. So it gets a marker
+    only if no table needs the archive.
+    """
     topology = control.topology
     root = ROOTS.get(topology.records, OWN) or ArchiveRoot(f"{topology.cluster_id}-{random.bytes(4).hex()}")
-    if not root.claims or root.location != location:
+    if not root.claims or (root.location != location and not needs_of(topology)):
         await store.put(_marker(root.name), b"")
     claimed = replace(root, location=location, claims=root.claims + 1)
     topology = await control.change(lambda catalog: with_records(catalog, ROOTS, {OWN: claimed}))

@@ -44,6 +44,11 @@ class Needs:
         """Whether the archive needs the table's changes."""
         return bool(self.days or self.creating)
 
+    def is_missing_from(self, manifest: TableManifest) -> bool:
+        """Whether the manifest lacks the period of a finished backup or a job."""
+        unfinished = {backup.source.period for backup in self.creating.values() if backup.source is not None}
+        return not all(period in unfinished or manifest.covers(period) for period in self.periods)
+
 
 @dataclass(frozen=True)
 class Cut:

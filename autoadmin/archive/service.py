@@ -61,8 +61,10 @@ class ArchiveService:
         self.tasks: list[Make] = [self._with_readers, lambda catalog: without_expired_backups(catalog, clock.wall())]
 
     def _needs(self) -> dict[int, Needs]:
-        if self._store is not None and self._known[0] is not self._control.topology:
-            self._known = self._control.topology, needs_of(self._control.topology)
+        """Once the cluster has used an archive, a leader without the setting counts as an outage of it."""
+        if self._known[0] is not (topology := self._control.topology):
+            has_archive = self._store is not None or ROOTS.get(topology.records, OWN) is not None
+            self._known = topology, needs_of(topology) if has_archive else {}
         return self._known[1]
 
     def _with_readers(self, catalog: Catalog) -> CatalogChange | None:

@@ -22,7 +22,7 @@ from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.clock import Clock
-from trizone.cluster.objects.store import ObjectStoreError
+from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.errors import ApiError
@@ -74,10 +74,7 @@ class TableArchiver:
     @property
     def lacks_backups(self) -> bool:
         """Whether the catalog lists a finished backup that this folder does not hold."""
-        needs = self._needs()
-        return (
-            bool(self._writer.saved_name) and not needs.creating and not all(map(self.manifest.covers, needs.periods))
-        )
+        return bool(self._writer.saved_name) and self._needs().is_missing_from(self.manifest)
 
     def flush(self) -> asyncio.Future[Cut | None]:
         """A moment that includes all writes acknowledged so far; None if the archive does not follow the table."""
@@ -143,8 +140,8 @@ class TableArchiver:
                     _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
                 await self._stop_following()
                 return False
-            except ApiError:
-                await self._maintain()  # the other partitions go on adding runs
+            except (ApiError, StoreFullError):
+                await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
         _resolve(waiting, cut)
         if self._table not in self._context.needs() and not self.manifest.cursors:

@@ -13,6 +13,7 @@ from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive.encoding import ArchiveDamagedError, verify_run
 from trizone.cluster.archive.manifest import DAY_MS, FOREVER, Period, Run, pruned
 from trizone.cluster.clock import Clock
+from trizone.cluster.objects.store import StoreFullError
 
 SWEEP_S = 60.0
 SWEEP_S_PER_OBJECT: Final = 0.1
@@ -55,13 +56,17 @@ class Upkeep:
         await self._merge()
         scrub_due = self._clock.wall() - self._writer.saved.scrubbed_at / 1000 >= self._scrub_interval_s
         sweep_due = self._sweep_at is not None and self._sweep_at <= self._clock.boottime()
-        if sweep_due and not self._garbage and not needs().is_read:  # a job may hold an older manifest
+        if sweep_due and not self._garbage and self._may_sweep(needs()):
             await self._find_garbage(unlisted)
         for _ in self._garbage[:DELETES_PER_STEP]:
             await self._writer.claim.store.delete(self._garbage[-1])
             self._garbage.pop()
         if self._unscrubbed or scrub_due:
             await self._scrub()
+
+    def _may_sweep(self, needs: Needs) -> bool:
+        """A job may hold an older manifest. If a backup's manifest is missing, unnamed objects may be that backup."""
+        return not (needs.is_read or needs.is_missing_from(self._writer.saved))
 
     async def _prune(self, needs: Needs) -> None:
         saved, wanted = self._writer.saved, list(needs.periods)
@@ -77,6 +82,9 @@ class Upkeep:
             merged = await self._writer.compacted(self._writer.saved)
         except ArchiveDamagedError as error:
             await self._record_damage(error)
+            return
+        except StoreFullError:
+            self.sweep_later()
             return
         if merged is not self._writer.saved:
             self.sweep_later()

@@ -22,7 +22,7 @@ class ArchiveRoot(msgspec.Struct, frozen=True):
 
     name: str
     location: str = ""
-    """The setting `archive` when the folder's marker was written."""
+    """The setting `archive` at the last claim."""
     claims: int = 0
 
 

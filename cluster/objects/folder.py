@@ -7,6 +7,8 @@ import contextlib
 import errno
 import os
 import secrets
+import shutil
+import sys
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path
@@ -17,6 +19,7 @@ from trizone.cluster.objects.store import (
     NoSuchBucketError,
     NoSuchKeyError,
     ObjectInfo,
+    StoreFullError,
     StoreUnavailableError,
     checked_key,
     folder_of,
@@ -28,11 +31,15 @@ _PERMANENT = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENAMETOOLONG, errno.
 
 
 class FolderStore:
-    """An `ObjectStore` of the files under `root`. With `create`, a missing root counts as empty."""
+    """An `ObjectStore` of the files under `root`. With `create`, a missing root counts as empty.
 
-    def __init__(self, root: Path, *, create: bool = False) -> None:
+    `reserve` returns the bytes that a write of a key must leave free.
+    """
+
+    def __init__(self, root: Path, *, create: bool = False, reserve: Callable[[str], int] = lambda _: 0) -> None:
         self._root = root
         self._create = create
+        self._reserve = reserve
 
     async def put(self, key: str, data: bytes) -> str:
         """Write a temporary file, sync it and rename it."""
@@ -74,6 +81,8 @@ class FolderStore:
     def _put(self, key: str, data: bytes) -> str:
         path = self._path(key)
         new_folders = [folder for folder in path.parents if not folder.exists()]
+        if (reserve := self._reserve(key)) and _free_bytes(path.parents[len(new_folders)]) - len(data) < reserve:
+            raise StoreFullError(f"The disk of {self._root} has no free space beyond archive_reserve_bytes")
         path.parent.mkdir(parents=True, exist_ok=True)
         temporary = path.with_name(f".{secrets.token_hex(8)}{_PARTIAL}")
         try:
@@ -122,6 +131,12 @@ class FolderStore:
         with contextlib.suppress(OSError):
             for folder in path.parents[: key.count("/")]:
                 folder.rmdir()
+
+
+def _free_bytes(folder: Path) -> int:
+    """Some network file systems report no size at all."""
+    usage = shutil.disk_usage(folder)
+    return usage.free if usage.total else sys.maxsize
 
 
 def _etag(status: os.stat_result) -> str:

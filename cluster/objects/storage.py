@@ -46,7 +46,7 @@ class ConfiguredStorage:
     def archive(self) -> ObjectStore | None:
         """The store at `archive`."""
         if self._folder is not None:
-            return FolderStore(self._folder, create=True)
+            return FolderStore(self._folder, create=True, reserve=self._archive_reserve)
         return self._s3(self._bucket, self._prefix.strip("/")) if self._bucket else None
 
     def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:
@@ -57,7 +57,11 @@ class ConfiguredStorage:
             raise AccessDeniedError("Access Denied (the bucket holds the cluster's archive)")
         if self._settings.s3_endpoint or self._folder is None:
             return self._s3(name, kms_key=kms_key)
-        return FolderStore(self._folder / BUCKETS / name)
+        return FolderStore(self._folder / BUCKETS / name, reserve=lambda _: self._settings.archive_reserve_bytes)
+
+    def _archive_reserve(self, key: str) -> int:
+        """Only items and changes must leave the reserve, because pruning them takes a new manifest."""
+        return self._settings.archive_reserve_bytes if "/data/" in key else 0
 
     def _s3(self, bucket: str, prefix: str = "", kms_key: str | None = None) -> ObjectStore:
         from trizone.cluster.objects.s3 import S3ObjectStore  # most processes never need obstore

@@ -18,6 +18,10 @@ class StoreUnavailableError(ObjectStoreError):
     code = "S3Unavailable"
 
 
+class StoreFullError(StoreUnavailableError):
+    """The object would take the disk's reserve. Nothing was written."""
+
+
 class NoSuchBucketError(ObjectStoreError):
     """The bucket or folder does not exist."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from msgspec.structs import replace
 
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.client import SimulatedClient
@@ -21,6 +22,7 @@ from trizone.autoadmin.member import NotLeader
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.memory import MemoryObjectStore
+from trizone.cluster.objects.store import StoreFullError
 from trizone.storagenode.storage import layout
 
 TABLE = "orders"
@@ -93,6 +95,14 @@ class World:
         reply = await self.client.call("Scan", {"TableName": "copy", "ConsistentRead": True})
         await self.call("DeleteTable", TableName="copy")
         return reply.error or "".join(sorted(item["id"]["S"] for item in reply.body["Items"]))
+
+    async def restart_admin(self, store, location=""):
+        admin = self.cluster.auto_admin
+        await admin.crash()
+        admin._settings = replace(admin._settings, archive=location)
+        self.cluster.storage.archive = store
+        admin.start()
+        await asyncio.sleep(4)
 
     async def split(self):
         partition = self.admin.topology.partitions_of(self.admin.topology.table_named(TABLE).id)[0]
@@ -344,5 +354,72 @@ def test_merged_runs_keep_the_order_of_an_items_changes(monkeypatch, merge_reord
         await world.until(lambda: len(world.objects()) <= 3)
         found = [await world.restored(times[at]) for at in (3, 8)]
         assert (found != ["d", "i"]) == merge_reorders, found
+
+    run(story)
+
+
+@pytest.mark.parametrize(("location", "problem"), [("", "no archive"), ("file:///other", "marker")])
+def test_a_start_with_a_wrong_archive_setting_keeps_the_window(location, problem):
+    async def story(world):
+        await world.put("a")
+        before = await world.moment()
+        await world.restart_admin(MemoryObjectStore() if location else None, location)
+        await world.put("b")
+        await asyncio.sleep(4)
+        status = str(world.admin.archive.status())
+        await world.restart_admin(world.store)
+        assert [await world.restored(before), await world.restored(await world.moment())] == ["a", "ab"]
+        assert problem in status
+
+    run(story)
+
+
+def test_recovery_that_was_enabled_without_an_archive_begins_when_there_is_one():
+    async def story(world):
+        await world.restart_admin(None)
+        assert "EarliestRestorableDateTime" not in await world.recover()
+        await world.put("a")
+        before = world.clock.wall()
+        await asyncio.sleep(1)
+        await world.restart_admin(world.store)
+        assert await world.restored(world.clock.wall()) == "a"
+        assert await world.restored(before) == "InvalidRestoreTimeException"
+
+    run(story)
+
+
+def test_the_objects_of_a_backup_stay_while_its_manifest_is_missing():
+    async def story(world):
+        await world.put("a")
+        await world.back_up()
+        await asyncio.sleep(3)
+        objects = world.objects()
+        world.store.objects = {key: data for key, data in world.store.objects.items() if "/manifests/" not in key}
+        await world.restart_admin(world.store)
+        assert "lacks some of its backups" in str(world.admin.archive.status())
+        assert world.objects() == objects != set()
+
+    run(story)
+
+
+def test_deleting_a_backup_frees_space_in_a_full_archive():
+    async def story(world):
+        async def put(key, data):
+            if "/data/" in key and old & world.objects():
+                raise StoreFullError("full")
+            await MemoryObjectStore.put(world.store, key, data)
+
+        await world.put("a")
+        backup = await world.back_up()
+        await asyncio.sleep(3)
+        old = world.objects()
+        await world.put("b")
+        await world.recover()
+        world.store.put = put
+        await world.put("c")
+        await world.until(lambda: "full" in str(world.admin.archive.status()))
+        await world.call("DeleteBackup", BackupArn=backup)
+        await world.until(lambda: not world.admin.archive.status().problems)
+        assert await world.restored(await world.moment()) == "abc"
 
     run(story)

@@ -9,6 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
+from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.objects import s3
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.objects.memory import MemoryObjectStore
@@ -102,3 +103,14 @@ async def test_the_operator_can_ask_for_the_metadata_service(server):
 def test_users_cannot_name_the_bucket_of_the_archive(server):
     with pytest.raises(AccessDeniedError):
         ConfiguredStorage(Settings(cluster_id="c", archive="s3://vault/a", s3_endpoint=server.url)).bucket("vault")
+
+
+async def test_items_and_exports_leave_the_disks_reserve_and_manifests_may_use_it(tmp_path):
+    storage = ConfiguredStorage(Settings(cluster_id="c", archive=tmp_path.as_uri(), archive_reserve_bytes=1 << 60))
+    (tmp_path / "buckets/mine").mkdir(parents=True)
+    folder = TableFolder(storage.archive, "root", 7)
+    for store, key in ((storage.archive, folder.data + "run"), (storage.bucket("mine"), "export")):
+        with pytest.raises(ObjectStoreError, match="archive_reserve_bytes"):
+            await store.put(key, b"x")
+    await storage.archive.put(folder.manifests + "next", b"x")
+    assert [each.key async for each in storage.archive.list()] == [folder.manifests + "next"]
