@@ -155,6 +155,8 @@ class State:
         """Whether this replica votes, is in contact with a leader or a majority, and has what is committed."""
         if self.missing.state or self.missing.wanted is not None:
             return False
+        if self.membership.joint:  # the old voters still need a majority, and one of them may be lost
+            return False
         if not self.is_voter(self.replica) or self.commit - self.applied > IN_SYNC_UNAPPLIED:
             return False
         if self.leading is not None:

@@ -84,7 +84,7 @@ def test_a_replica_may_be_dropped_while_somebody_waits_for_its_log() -> None:
         usual = of_all_else.fastest, of_all_else.slowest
         of_all_else.fastest = of_all_else.slowest = 3.0
         hosted.perform(Effects(load=(1, 1)))
-        node.fetch(link, hosted, Fetch(peer, 1, 1 << 20))
+        node.peers.fetch(link, hosted, Fetch(peer, 1, 1 << 20))
         await asyncio.sleep(0)  # both have asked for a thread
         of_all_else.fastest, of_all_else.slowest = usual
         await made.client.call("DeleteTable", {"TableName": "more"})
