@@ -184,6 +184,7 @@ def test_a_paste_beyond_the_message_limit_is_saved(page, url, api):
     assert api.call("GetItem", TableName="pasted", Key=key("a"), ConsistentRead=True)["Item"]["v"]["S"] == "é" * 150_000
 
 
+@pytest.mark.slow
 def test_the_keyboard_is_enough(page, url, api):
     new_table(api, "typed")
     visit(page, f"{url}/tables/typed")
@@ -252,6 +253,7 @@ def test_stream_records_and_hot_keys_appear_as_text(page, url, api):
     expect(section(page, "Write units a second").locator("svg")).to_contain_text("Throttled")
 
 
+@pytest.mark.slow
 def test_a_backup_is_created_restored_and_deleted(page, url, api):
     new_table(api, "saved", [key("a")])
     visit(page, f"{url}/tables/saved/backups")
