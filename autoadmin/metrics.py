@@ -59,6 +59,7 @@ class AutoAdminMetrics(Collector):
             )
             yield _gauge("archive_lag_seconds", "The age of the oldest change that it may lack.", archive.lag_seconds)
             yield _gauge("archive_damaged_objects", "Its objects that failed their checks.", archive.damaged)
+            yield _gauge("archive_problems", "Its problems that the status shows.", len(archive.problems))
 
     def _hottest_keys(self) -> GaugeMetricFamily:
         family = GaugeMetricFamily(

@@ -61,6 +61,8 @@ spec:
         - name: auto-admin
           image: trizone:latest
           args: [autoadmin, --config, /cluster/cluster.toml]
+          envFrom:
+            - secretRef: { name: trizone-archive, optional: true }
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

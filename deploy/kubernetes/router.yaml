@@ -58,6 +58,8 @@ spec:
         - name: router
           image: trizone:latest
           args: [router, --config, /cluster/cluster.toml]
+          envFrom:
+            - secretRef: { name: trizone-archive, optional: true }
           env:
             - name: TRIZONE_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

@@ -95,6 +95,15 @@ def test_throttling_hot_keys_and_jobs_work_with_certificates(client, data, capsy
     assert trizone("jobs", "--json").strip() == "[]"
 
 
+def test_a_backup_is_taken_and_restored_with_certificates(client):
+    table, stored = create(client, units(100, 100)), item(kilobytes=1)
+    client.put_item(TableName=table, Item=stored)
+    backup = client.create_backup(TableName=table, BackupName="mine")["BackupDetails"]["BackupArn"]
+    client.restore_table_from_backup(BackupArn=backup, TargetTableName="restored")
+    eventually(lambda: client.describe_table(TableName="restored")["Table"]["TableStatus"] == "ACTIVE")
+    assert client.scan(TableName="restored", ConsistentRead=True)["Items"] == [stored]
+
+
 def test_strangers_get_nothing_at_any_internal_port(client: Any, data: Path, tmp_path: Path) -> None:
     cluster = DataDirectory(data).cluster()
     assert cluster is not None
