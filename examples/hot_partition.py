@@ -2,7 +2,7 @@
 
     python -m examples.hot_partition
 
-It starts its own cluster. A partition accepts 100 write units a second instead of 1,000, so a light load is enough.
+It starts its own cluster. A partition accepts 25 write units a second instead of 1,000, so a light load is enough.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from botocore.config import Config
 
 from trizone import Cluster
 
-ORDERS, ORDERS_PER_SECOND, UNITS_PER_ORDER = 160, 40, 5
+ORDERS, ORDERS_PER_SECOND, UNITS_PER_ORDER = 60, 10, 5
 KEYS = {"by-date": ("date", "order"), "by-order": ("order", "date")}
 
 
@@ -52,7 +52,7 @@ def write_orders(client: Any) -> dict[str, Counter[str]]:
 
 def main() -> None:
     """Print the throttles of each table."""
-    with Cluster(settings={"throttling": "dynamodb", "partition_write_units": 100}) as cluster:
+    with Cluster(settings={"throttling": "dynamodb", "partition_write_units": 25}) as cluster:
         client = cluster.client(config=Config(retries={"total_max_attempts": 1}))
         for name in KEYS:
             create(client, name)
