@@ -132,7 +132,7 @@ def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
 def _partition(partition: PartitionStatus, status: Status) -> Sequence[object]:
     return (
         partition.table or INTERNAL_NAME,
-        partition.partition,
+        f"{partition.partition} (sealed)" if partition.children else partition.partition,
         partition.range[0][:HASH_DIGITS],
         partition.epoch,
         partition.leader or Styled("none", RED),

@@ -20,7 +20,7 @@ SUBCOMMANDS: tuple[AddCommand, ...] = (
 
 def add_table_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     """Add `trizone table …` to the command line."""
-    table = commands.add_parser("table", help="work with one table")
+    table = commands.add_parser("table", help="export, import or throttle a table, or show its hot keys")
     actions = table.add_subparsers(dest="action", required=True, metavar="ACTION")
     for add in SUBCOMMANDS:
         add(actions)

@@ -100,7 +100,9 @@ def test_the_commands_on_real_processes(tmp_path, trizone):
         assert first["children"] == [left["partition"], second["partition"]]
         assert middle["parent"] == right["parent"] == second["partition"]
         assert right["keys"] == [middle["keys"][1], None]
-        assert "+..ffffffff" in trizone("status", "--table", name, *data)
+        details = trizone("status", "--table", name, *data)
+        assert "+..ffffffff" in details
+        assert details.count("(sealed)") == 2
         (metrics,) = [each["metrics"] for each in status["processes"] if each["role"] == "autoadmin"]
         with urlopen(f"http://{metrics}/metrics", timeout=20) as page:
             assert b'trizone_autoadmin_splits_total{cause="size"} 1.0' in page.read()
