@@ -296,6 +296,24 @@ spec:
           annotations:
             summary: "{{ $labels.job }} {{ $labels.instance }} does not follow changes of tables and placement"
             runbook_url: docs/troubleshooting.md#trizonecatalogbehind
+        - alert: TrizoneArchiveLag
+          expr: >-
+            max by (region) (trizone_autoadmin_archive_lag_seconds
+            * on (instance) group_left (region) instance:trizone:info) > 300
+          for: 10m
+          labels: { severity: ticket }
+          annotations:
+            summary: "The archive is {{ $value | humanizeDuration }} behind"
+            runbook_url: docs/troubleshooting.md#trizonearchivelag
+        - alert: TrizoneArchiveDamaged
+          expr: >-
+            max by (region) (trizone_autoadmin_archive_damaged_objects
+            * on (instance) group_left (region) instance:trizone:info) > 0
+          for: 1m
+          labels: { severity: ticket }
+          annotations:
+            summary: "{{ $value }} objects in the archive are damaged"
+            runbook_url: docs/troubleshooting.md#trizonearchivedamaged
 
     - name: trizone-regions
       rules:

@@ -607,6 +607,50 @@ tests:
       - eval_time: 10m
         alertname: TrizoneCatalogBehind
         exp_alerts: []
+  - name: TrizoneArchiveLag fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_archive_lag_seconds{instance="a1:9090"}', values: "630x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneArchiveLag
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1 }
+            exp_annotations:
+              summary: "The archive is 10m 30s behind"
+              runbook_url: docs/troubleshooting.md#trizonearchivelag
+  - name: TrizoneArchiveLag stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_archive_lag_seconds{instance="a1:9090"}', values: "20x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneArchiveLag
+        exp_alerts: []
+  - name: TrizoneArchiveDamaged fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_archive_damaged_objects{instance="a1:9090"}', values: "2x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneArchiveDamaged
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1 }
+            exp_annotations:
+              summary: "2 objects in the archive are damaged"
+              runbook_url: docs/troubleshooting.md#trizonearchivedamaged
+  - name: TrizoneArchiveDamaged stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_info{instance="a1:9090",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_autoadmin_archive_damaged_objects{instance="a1:9090"}', values: "0x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneArchiveDamaged
+        exp_alerts: []
   - name: TrizoneRegionLag fires
     interval: 1m
     input_series:
