@@ -296,6 +296,13 @@ groups:
         annotations:
           summary: "{{ $value }} objects in the archive are damaged"
           runbook_url: docs/troubleshooting.md#trizonearchivedamaged
+      - alert: TrizoneArchiveFailing
+        expr: trizone_autoadmin_archive_problems > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
+          runbook_url: docs/troubleshooting.md#trizonearchivefailing
 
   - name: trizone-regions
     rules:

@@ -651,6 +651,26 @@ tests:
       - eval_time: 15m
         alertname: TrizoneArchiveDamaged
         exp_alerts: []
+  - name: TrizoneArchiveFailing fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_archive_problems{instance="admin-1"}', values: "1x30" }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: TrizoneArchiveFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: "admin-1" }
+            exp_annotations:
+              summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
+              runbook_url: docs/troubleshooting.md#trizonearchivefailing
+  - name: TrizoneArchiveFailing stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_archive_problems{instance="admin-1"}', values: "0x15 1x15" }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: TrizoneArchiveFailing
+        exp_alerts: []
   - name: TrizoneRegionLag fires
     interval: 1m
     input_series:
