@@ -98,6 +98,7 @@ class _Lines:
         self._record: list[str] = []
         self._length = 0
         self._number = skipped + 1
+        self._failure = ""
 
     def __iter__(self) -> _Lines:
         return self
@@ -105,6 +106,9 @@ class _Lines:
     def __next__(self) -> str:
         if self._length > RECORD_BYTES_MAX:
             raise csv.Error(RECORD_TOO_LARGE)
+        if self._record and self._unread:
+            # The failed record was inside quotes here too. Following it again from each line takes quadratic time.
+            raise csv.Error(self._failure)
         line = self._unread.popleft() if self._unread else next(self._lines)
         self._record.append(line)
         self._length += len(line)
@@ -116,8 +120,10 @@ class _Lines:
         self._record, self._length = [], 0
         return self._number
 
-    def rewind(self) -> None:
+    def rewind(self, error: csv.Error) -> None:
         """Continue at the record's second line: a quote that is never closed must not swallow the rows below."""
+        if len(self._record) > 1:
+            self._failure = str(error)
         self._unread.extendleft(reversed(self._record[1:]))
         del self._record[1:]
 
@@ -131,5 +137,5 @@ def _records(lines: _Lines, delimiter: str, padded: bool) -> Iterator[tuple[int,
         except StopIteration:
             return
         except csv.Error as error:
-            lines.rewind()
+            lines.rewind(error)
             yield line, error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import gzip
 import io
 import json
@@ -170,3 +171,17 @@ def test_binary_ion_reads_like_text_and_reports_a_damaged_name():
     assert read(binary, "ION") == read(text, "ION")
     assert read(binary, "ION")[1]["c"] == {"SS": ["x"]}
     assert read(binary.replace(b"Item", b"\xed\xa0\x80m"), "ION")[1].startswith("Invalid Ion")
+
+
+def test_csv_lines_that_all_reopen_a_quote_are_parsed_at_most_twice(monkeypatch):
+    parsed, reader = [], csv.reader
+
+    def record(line):
+        parsed.append(line)
+        return line
+
+    monkeypatch.setattr(csv, "reader", lambda lines, **options: reader(map(record, lines), **options))
+    rows = read('a","b\n' * 200 + '1,Zürich\n2,"two\nlines"\n', "CSV", header=("id", "city"), lenient=True)
+    assert all("not valid CSV" in rows.pop(line) for line in range(1, 201))
+    assert rows == {201: ITEM, 202: {"id": {"S": "2"}, "city": {"S": "two\nlines"}}}
+    assert len(parsed) <= 2 * 203
