@@ -14,6 +14,7 @@ from msgspec import Meta
 Text = Annotated[str, Meta(min_length=1)]
 Seconds = Annotated[float, Meta(gt=0)]
 Count = Annotated[int, Meta(ge=1)]
+INITIAL_PARTITIONS_MAX = 10_000
 Bytes = Annotated[int, Meta(ge=1)]
 HOST_PORT = r"^[^\s:]+:[0-9]{1,5}$"
 HOST_PORT_OR_NOTHING = r"^([^\s:]+:[0-9]{1,5})?$"
@@ -160,12 +161,12 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """The address for routers, storage nodes and the other members."""
     peers: tuple[Address, ...] = ()
     """The addresses of the other two members; `listen` may be included. Empty: this is the only member."""
-    partitions_per_table: Count = 3
+    partitions_per_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 3
     """How many partitions a new on-demand table or index has. If you set it, it also sets
     `partitions_per_provisioned_table` and `partitions_per_throttled_table`."""
-    partitions_per_throttled_table: Count = 4
+    partitions_per_throttled_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 4
     """The same while throttling is on. Four partitions serve the 4,000 writes and 12,000 reads of a new table."""
-    partitions_per_provisioned_table: Annotated[int, Meta(ge=0)] = 0
+    partitions_per_provisioned_table: Annotated[int, Meta(ge=0, le=INITIAL_PARTITIONS_MAX)] = 0
     """The fewest partitions of a new provisioned table or index; its capacity may need more. With 0, a table of up to
     1,000 write and 3,000 read units has one partition, and a larger one at least three."""
     partitions_per_table_max: Count = 128

@@ -6,7 +6,7 @@ Texts: as the Parity Suite and public reports of answers by DynamoDB have them.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from trizone.dynamo.errors import ApiError, validation
@@ -40,10 +40,12 @@ def check_table_class(wanted: str | None) -> None:
         )
 
 
-def check_throughput_bounds(throughput: dict[str, int] | None) -> None:
+def check_throughput_bounds(
+    throughput: Mapping[str, int] | None, members: Iterable[str] = ("ReadCapacityUnits", "WriteCapacityUnits")
+) -> None:
     """Reject capacity units above the maximum for any table."""
-    for member in ("ReadCapacityUnits", "WriteCapacityUnits"):
-        if throughput and throughput[member] > CAPACITY_UNITS_MAX:
+    for member in members:
+        if throughput and throughput.get(member, 0) > CAPACITY_UNITS_MAX:
             raise validation(f"Given value {throughput[member]} for {member} is out of bounds")
 
 

@@ -15,7 +15,7 @@ from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables.index_description import index_warm_units
-from trizone.router.tables.table_checks import INVALID
+from trizone.router.tables.table_checks import INVALID, check_throughput_bounds
 from trizone.router.tables.table_description import warm_units
 
 GUIDE: Final = (
@@ -29,6 +29,7 @@ _Warm = TypeVar("_Warm", Table, Index)
 
 def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
     """A new table's or index's warm throughput must not be below its default."""
+    check_throughput_bounds(wanted, _CAPACITY)
     for member, place in _too_low(wanted, table, index):
         floor = f"initial throughput for OnDemand. See: {GUIDE}"
         if table.billing != "PAY_PER_REQUEST":
@@ -38,6 +39,7 @@ def check_first(wanted: Mapping[str, int], table: Table, index: Index | None = N
 
 def check_change(wanted: Mapping[str, int], table: Table, index: Index | None = None) -> None:
     """A change must not lower the warm throughput."""
+    check_throughput_bounds(wanted, _CAPACITY)
     for member, place in _too_low(wanted, table, index):
         raise validation(
             f"{INVALID}Requested {member} for WarmThroughput for {place} is lower than current WarmThroughput, "

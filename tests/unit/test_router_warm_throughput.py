@@ -63,3 +63,21 @@ async def test_a_ceiling_that_is_taken_away_is_not_shown() -> None:
         await ask("UpdateTable", {"TableName": "abc", "OnDemandThroughput": ceilings}, catalog)
         table = (await ask("DescribeTable", {"TableName": "abc"}, catalog))["Table"]
         assert table.get("OnDemandThroughput") == shown
+
+
+@pytest.mark.parametrize("member", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"])
+async def test_it_has_the_upper_bound_of_provisioned_capacity(member: str) -> None:
+    warm = {"WarmThroughput": {member: 10**12 + 1}}
+    new = {
+        "KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}],
+        "AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "S"}],
+        "BillingMode": "PAY_PER_REQUEST",
+    }
+    for operation, members in (
+        ("CreateTable", new | warm),
+        ("UpdateTable", warm),
+        ("UpdateTable", {"GlobalSecondaryIndexUpdates": [{"Update": {"IndexName": "by_g", **warm}}]}),
+    ):
+        with pytest.raises(ApiError, match=f"{member} is out of bounds"):
+            await ask(operation, {"TableName": "abc", **members}, Catalog(start()))
+    assert 10**12 in (await warmth_after(Catalog(start()), WarmThroughput={member: 10**12}))[0]
