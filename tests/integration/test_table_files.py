@@ -179,3 +179,13 @@ def test_text_that_is_not_unicode_and_a_link_loop_are_reported(table, name, tmp_
     assert "a.csv:2: The text has a \\u escape" in table("import", tmp_path, "--name", name, "--key", "id")[1]
     (tmp_path / "loop").symlink_to("loop")
     assert "cannot be written" in table("export", name, tmp_path / "loop")[1]
+
+
+def test_append_refuses_another_key_type_unless_it_is_guessed(client, table, tmp_path, name):
+    (path := tmp_path / "rows.csv").write_text("id,v\n1,a\n")
+    command = ("import", path, "--name", name, "--append", "--key")
+    assert table(*command, "id:N")[0] == 0
+    path.write_text("id,v\n2,b\n")
+    assert "has the type N, not S" in table(*command, "id:S")[1]
+    assert client.scan(TableName=name, ConsistentRead=True)["Count"] == 1
+    assert table(*command, "id")[0] == 0

@@ -57,6 +57,8 @@ def _import(client: ApiClient, files: _Input, arguments: argparse.Namespace) -> 
             "The files do not name the table's key; add --key NAME and perhaps --sort-key NAME, or --schema with "
             f"the output of aws dynamodb describe-table. Attributes: {names}."
         )
+    if existing and given:
+        _check_key_types(name, existing.table, given.table, arguments)
     files.check_number_columns(schema.table.keys.attributes)
     rounds = files.rounds(schema.table)
     first = next(rounds)
@@ -90,6 +92,15 @@ def _existing(client: ApiClient, name: str, given: Schema | None, *, append: boo
     if not append and client.call("Scan", TableName=name, Limit=1, Select="COUNT", ConsistentRead=True)["Count"]:
         raise CommandError(f"The table {name} already has items; choose another --name, or add --append.")
     return schema
+
+
+def _check_key_types(name: str, existing: Table, given: Table, arguments: argparse.Namespace) -> None:
+    """A type from an option or a schema file must match the table's. One guessed from the rows need not."""
+    guessed = {key for key, kind in filter(None, (arguments.key, arguments.sort_key)) if not kind}
+    for key in existing.keys.attributes:
+        actual, wanted = existing.attribute_types[key], given.attribute_types[key]
+        if actual != wanted and key not in guessed:
+            raise CommandError(f"The key {key!r} of {name} has the type {actual}, not {wanted}; choose another --name.")
 
 
 class _Input:
