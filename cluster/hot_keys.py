@@ -18,6 +18,8 @@ class HotKey(msgspec.Struct, frozen=True):
     hash: str
     partition: int
     per_second: float
+    scan_start: bool = False
+    """The hash has no item and is the first of a partition or segment, where a Scan begins."""
 
 
 class HotKeys(msgspec.Struct, frozen=True):

@@ -15,6 +15,7 @@ from trizone.dynamo.errors import unavailable
 from trizone.dynamo.keys import HASH_SIZE, next_key, prefix_end
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
+from trizone.router.reads.pages import is_segment_start
 from trizone.router.reads.range_reader import first_partition
 
 ANSWER_SECONDS = 5.0
@@ -73,4 +74,5 @@ class HotKeyReader:
             start = partition.high
         names, item = table.paging_attributes if is_item else table.keys.hash, load(found) if found else None
         key = None if item is None else {name: item[name] for name in names}
-        return HotKey(key, row[:HASH_SIZE].hex(), partition.id, round(weight, 3))
+        scan_start = key is None and (row == partition.low or is_segment_start(row))
+        return HotKey(key, row[:HASH_SIZE].hex(), partition.id, round(weight, 3), scan_start)

@@ -59,5 +59,5 @@ def _print_lists(owner: str, hot: HotKeys) -> None:
 
 def _text(hot: HotKey) -> str:
     if hot.key is None:
-        return f"(no stored item; hash {hot.hash})"
+        return "(start of a Scan)" if hot.scan_start else f"(no stored item; hash {hot.hash})"
     return ", ".join(f"{name}={value}" for name, typed in hot.key.items() for value in typed.values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from fractions import Fraction
 from math import ceil
 from typing import Any
 
@@ -157,6 +158,12 @@ def segment_hashes(segment: int, total: int) -> tuple[bytes, bytes]:
     """The first and last hash of a segment: the space of hashes cut into equal ranges."""
     low, end = segment * HASHES // total, (segment + 1) * HASHES // total
     return low.to_bytes(HASH_SIZE, "big"), (end - 1).to_bytes(HASH_SIZE, "big")
+
+
+def is_segment_start(hash_: bytes) -> bool:
+    """Whether a segment begins at this hash, for any TotalSegments up to DynamoDB's maximum of a million."""
+    nearest = Fraction(int.from_bytes(hash_[:HASH_SIZE], "big"), HASHES).limit_denominator(1_000_000)
+    return nearest < 1 and segment_hashes(nearest.numerator, nearest.denominator)[0] == hash_
 
 
 def check_start_in_segment(row: bytes, segment: int, total: int) -> None:

@@ -124,3 +124,23 @@ def test_the_example_throttles_only_the_table_keyed_by_date(capsys):
     hot_partition.main()
     by_date, by_order = (int(line.split()[1]) for line in capsys.readouterr().out.splitlines())
     assert by_date > by_order == 0
+
+
+def test_scans_are_not_shown_as_missing_items(trizone):
+    with Cluster() as cluster:
+        client = cluster.client()
+        client.create_table(
+            TableName="scanned",
+            KeySchema=[{"AttributeName": "p", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "p", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+        )
+        client.scan(TableName="scanned")
+        client.scan(TableName="scanned", Segment=1, TotalSegments=7)
+        client.get_item(TableName="scanned", Key={"p": {"S": "missing"}})
+
+        def labels():
+            shown = trizone("table", "hot", "scanned", cluster.endpoint)
+            return shown.count("start of a Scan"), shown.count("no stored item")
+
+        eventually(lambda: labels() == (4, 1))  # three partitions and a segment

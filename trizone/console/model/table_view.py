@@ -119,7 +119,8 @@ def backup_row(backup: Json) -> Cells:
 def hot_key_rows(keys: Sequence[HotKey], total: float) -> Iterator[Cells]:
     """Key, partition, rate, and share of `total`."""
     for each in keys:
-        key = GridCell(key_text(each.key), "value") if each.key else GridCell(f"no item ({each.hash[:8]})", "muted")
+        label = "start of a Scan" if each.scan_start else f"no item ({each.hash[:8]})"
+        key = GridCell(key_text(each.key), "value") if each.key else GridCell(label, "muted")
         yield [key, str(each.partition), rate_text(each.per_second), share(each.per_second / (total or 1))]
 
 
