@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping
 from typing import Final
 
 from starlette.requests import Request
@@ -11,6 +12,13 @@ from starlette.responses import RedirectResponse, Response
 from trizone.console.session import ConsoleSession
 
 SESSIONS_MAX: Final = 100
+
+
+def check_sign_in(fields: Mapping[str, str]) -> None:
+    """Raises ValueError with the label of a field whose value cannot be sent in a header."""
+    for label, value in fields.items():
+        if wrong := [character for character in value if not " " <= character <= "~"]:
+            raise ValueError(f"{label} cannot contain {wrong[0]!r}.")
 
 
 class SignIns:

@@ -264,6 +264,9 @@ def test_a_backup_is_created_restored_and_deleted(page, url, api):
     expect(page.locator("h1 + .badge")).to_have_text("active")
     assert stored(api, "restored") == [key("a")]
     visit(page, f"{url}/backups")
+    page.set_viewport_size({"width": 400, "height": 800})
+    for label in ("Restore", "Delete"):
+        expect(page.get_by_role("row", name="first").get_by_role("button", name=label)).to_be_in_viewport(ratio=1)
     submit(page, "Delete backup", opener="Delete")
     expect(page.get_by_role("row", name="first")).to_have_count(0)
 

@@ -36,6 +36,10 @@ def addresses(tmp_path_factory):
 
 def test_a_user_signs_in_and_has_only_their_own_rights(page, addresses):
     visit(page, addresses[1])
+    fill(page, "Access key ID", "")
+    page.keyboard.insert_text("é" + "x" * 1_100_000)  # more than one message to the server holds
+    press(page, "Sign in")
+    expect(page.get_by_role("alert")).to_have_text("Access key ID cannot contain 'é'.")
     fill(page, "Access key ID", READER)
     fill(page, "Secret access key", "wrong")
     press(page, "Sign in")

@@ -40,7 +40,8 @@ async def _backup_list(frame: PageFrame, table: str, empty: str) -> None:
             frame.session, forms.restore_backup(arn) if label == "Restore" else forms.delete_backup(arn), refresh
         )
 
-    grid = CellGrid(
-        ("Name", "Table", "State", "Created"), empty, figures=("Size", "", ""), row_of=backup_row, on_pick=pick
-    )
+    with box("stack wrapped-rows"):
+        grid = CellGrid(
+            ("Name", "Table", "State", "Created"), empty, figures=("Size", "", ""), row_of=backup_row, on_pick=pick
+        )
     refresh = await frame.live(lambda: frame.session.backups(table), grid.show, REFRESH_S)

@@ -9,7 +9,7 @@ from nicegui import ui
 from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.item_actions import KEY_OPERATORS, OPERATORS, Criterion, search
 from trizone.console.model.values import TYPES
-from trizone.console.pages.widgets import ActionButton, ModeSwitch, Redrawn, box, choice_field, text_field
+from trizone.console.pages.widgets import FIELD_PROPS, ActionButton, ModeSwitch, Redrawn, box, choice_field, text_field
 
 
 class SearchForm:
@@ -25,8 +25,7 @@ class SearchForm:
             self._index = choice_field("Table or index", {"": table.name} | {name: name for name in table.indexes}, "")
             keys = Redrawn("keys key-fields", self._draw_keys)
         self._statement = ui.textarea("Statement", value=f'SELECT * FROM "{table.name}"', on_change=changed)
-        # NiceGUI would drop a text of over 1 MB, and Run would then repeat the previous statement.
-        self._statement.props("outlined dense autogrow spellcheck=false maxlength=100000").set_visibility(False)
+        self._statement.props(f"{FIELD_PROPS} autogrow").set_visibility(False)
         with box("line"):
             self._run = ActionButton("Run", run, "primary")
             with box("line") as self._options:

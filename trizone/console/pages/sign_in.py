@@ -8,7 +8,7 @@ from nicegui import ui
 
 from trizone.console.pages.widgets import ActionButton, ProblemLine, card, text, text_field
 from trizone.console.session import ConsoleSession
-from trizone.console.sign_ins import SignIns
+from trizone.console.sign_ins import SignIns, check_sign_in
 
 
 def sign_in_page(sign_ins: SignIns, refusal: str) -> None:
@@ -16,6 +16,7 @@ def sign_in_page(sign_ins: SignIns, refusal: str) -> None:
 
     async def submit() -> None:
         with problem.catching():
+            check_sign_in({field.props["label"]: field.value.strip() for field in (key, token, region)})
             credentials = [field.value.strip() for field in (key, secret, token)]
             session = ConsoleSession(sign_ins.anonymous.endpoint, region.value.strip(), credentials)
             if reason := await asyncio.to_thread(session.refusal):

@@ -18,6 +18,8 @@ from trizone.endpoint_client import ADVICE
 
 T = TypeVar("T")
 MESSAGE_LENGTH_MAX = 1_000
+FIELD_PROPS = "outlined dense spellcheck=false maxlength=100000"
+"""NiceGUI drops a message above 1 MB. Without a maxlength, the server would keep a field's earlier text."""
 
 
 def box(classes: str, tag: str = "div") -> ui.element:
@@ -47,7 +49,7 @@ def show_state(label: TextElement, state: str) -> None:
 
 def text_field(label: str, value: str = "") -> ui.input:
     """An input of one line."""
-    return ui.input(label, value=value).props("outlined dense spellcheck=false autocomplete=off")
+    return ui.input(label, value=value).props(f"{FIELD_PROPS} autocomplete=off")
 
 
 def choice_field(label: str, choices: Mapping[str, str] | Sequence[str], value: str) -> ui.select:
