@@ -374,3 +374,9 @@ def test_the_statements_of_a_request_are_bounded_together() -> None:
     check_together([words] * 100)  # one and the same is read once
     with pytest.raises(ApiError, match="words and signs together"):
         check_together([f"{words} {number}" for number in range(8)])
+
+
+@pytest.mark.parametrize(("text", "cause"), [("1e2147483648", "overflow"), ("1e-2147483649", "underflow")])
+def test_the_error_for_a_parameter_with_a_huge_exponent_names_the_cause(text: str, cause: str) -> None:
+    with pytest.raises(ApiError, match=f"Number {cause}"):
+        parse("SELECT * FROM t WHERE a = ?").fill([{"N": text}])
