@@ -63,7 +63,7 @@ class LmdbState:
         except lmdb.Error as error:
             os.close(self._lock)
             raise _damaged(directory, error) from error
-        _sync_directory(directory)
+        LocalDisk().sync_directory(directory)
 
     def _opened(self) -> lmdb.Environment:
         if self._environment is not None:
@@ -167,11 +167,3 @@ class MemoryState:
 
     def close(self) -> None:
         """There is nothing to close."""
-
-
-def _sync_directory(directory: str) -> None:
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from trizone.cluster.local_disk import LocalDisk
 from trizone.cluster.objects.store import (
     AccessDeniedError,
     NoSuchBucketError,
@@ -95,7 +96,7 @@ class FolderStore:
         finally:
             temporary.unlink(missing_ok=True)
         for created in (path, *new_folders):
-            _sync_folder(created.parent)
+            LocalDisk().sync_directory(str(created.parent))
         return _etag(status)
 
     def _get(self, key: str, start: int, end: int | None) -> bytes:
@@ -141,11 +142,3 @@ def _free_bytes(folder: Path) -> int:
 
 def _etag(status: os.stat_result) -> str:
     return f"{status.st_mtime_ns:016x}{status.st_size:016x}-1"
-
-
-def _sync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
