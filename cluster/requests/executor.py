@@ -261,16 +261,18 @@ class Executor:
 
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
         self._routes.heard(lane.node)
-        for reply in batch.replies:
+        replies: list[storage_pb2.Reply] = []
+        for reply in batch.replies[:]:
             if reply.count:
-                for each in replies_to_group(reply):
-                    self._answered(lane, each)
+                replies += replies_to_group(reply)
             else:
-                self._answered(lane, reply)
-        lane.answered()
+                replies.append(reply)
+        answered = [(lane.unanswered.pop(reply.id, None), reply) for reply in replies]
+        lane.answered()  # first, so that the node works on the held writes while clients get their responses
+        for request, reply in answered:
+            self._answered(lane, request, reply)
 
-    def _answered(self, lane: Lane, reply: storage_pb2.Reply) -> None:
-        request = lane.unanswered.pop(reply.id, None)
+    def _answered(self, lane: Lane, request: PendingRequest | None, reply: storage_pb2.Reply) -> None:
         if request is None or request.done is None:
             return  # already timed out
         if reply.HasField("refusal"):

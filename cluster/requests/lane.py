@@ -1,7 +1,7 @@
 """The stream from this process to one storage node: requests go out in batches, replies come back by id.
 
 A message costs the same for 1 request as for 30. Requests submitted in one loop iteration, or during a send, therefore
-share the next batch. Only large numbers of reads are split, so that the node can start early. Writes are also held
+share the next batch. Only large numbers are split, so that the node can start early. Writes are also held
 while earlier writes are in flight. Each message with writes costs three log flushes and four messages between nodes, so
 fewer, fuller messages lower the latency of all.
 """
@@ -31,6 +31,8 @@ PARTS = 3
 one part while this process prepares the others.
 """
 PART_MIN, PART_MAX = 8, 64
+HALF_MIN = 32
+"""Writes are sent in halves of at least this many. The nodes replicate one while this process prepares the other."""
 HOLD_SECONDS = 0.02
 """The longest time that a write is held, plus one executor tick. Earlier writes may be stuck on an unavailable
 partition.
@@ -88,7 +90,9 @@ class Lane:
                 self.heard_at = self._clock.boottime()
             self._wake()
         self.waiting.append(request)
-        if len(self.waiting) >= self._part and self._sender is not None and reads(request.call):
+        if len(self.waiting) < self._part or self._sender is None:
+            return
+        if reads(request.call) or len(self.waiting) >= max(HALF_MIN, self._under_way // 2):
             self._sender.send_now()
 
     def answered(self) -> None:
@@ -99,6 +103,8 @@ class Lane:
                 writes.pop()
             if not writes:
                 self._release()
+                if len(self.waiting) >= PART_MIN and self._sender is not None:
+                    self._sender.send_now()
 
     def look_after(self, now: float) -> None:
         """Send the writes that have been held for `HOLD_SECONDS`."""
@@ -170,7 +176,7 @@ class Lane:
     def _messages(self) -> list[bytes]:
         """The queued requests as serialized batches, usually one."""
         waiting, self.waiting = self.waiting, []
-        self._under_way = max(len(self.unanswered) + len(waiting), self._under_way * 31 // 32)
+        self._under_way = max(len(self.unanswered) + len(waiting) + len(self.held), self._under_way * 31 // 32)
         third = self._under_way // PARTS + 1  # rounded up, to leave no remainder
         self._part = min(max(PART_MIN, third), PART_MAX)
         messages = []

@@ -144,6 +144,18 @@ async def test_writes_gather_while_those_before_them_are_unanswered(make: Make, 
     assert len(world.results) == 5
 
 
+async def test_many_writes_leave_in_halves(make: Make) -> None:
+    world = make()
+    for operation_id in range(1, 101):  # the lane learns that few requests are in flight
+        world.put(operation_id=operation_id)
+        await settle()
+    for operation_id in range(101, 165):
+        world.put(operation_id=operation_id)
+    await settle()
+    assert [len(batch.requests) for batch in world.nodes[1].batches[100:]] == [32, 32]
+    assert len(world.results) == 164
+
+
 async def test_reads_and_other_nodes_do_not_wait_for_writes(make: Make) -> None:
     def answer(request: storage_pb2.Request) -> storage_pb2.Reply | None:
         return storage_pb2.Reply(item=storage_pb2.ItemReply()) if request.HasField("get") else None
