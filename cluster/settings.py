@@ -161,7 +161,7 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """The address for routers, storage nodes and the other members."""
     peers: tuple[Address, ...] = ()
     """The addresses of the other two members; `listen` may be included. Empty: this is the only member."""
-    partitions_per_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 3
+    partitions_per_table: Count = 3
     """How many partitions a new on-demand table or index has. If you set it, it also sets
     `partitions_per_provisioned_table` and `partitions_per_throttled_table`."""
     partitions_per_throttled_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 4

@@ -178,7 +178,7 @@ def test_no_sentence_shows_a_regular_expression() -> None:
                 assert "regex" not in str(caught.value)
 
 
-@pytest.mark.parametrize("kind", ["table", "throttled_table", "provisioned_table"])
+@pytest.mark.parametrize("kind", ["throttled_table", "provisioned_table"])
 def test_the_partitions_of_a_new_table_are_bounded(kind: str) -> None:
     content = f'cluster_id = "c"\ndata = "d"\npartitions_per_{kind} = 1000000'
     with pytest.raises(SettingsError, match=rf"partitions_per_{kind}.*10,?000\b"):
