@@ -67,9 +67,10 @@ def configured_status(paths: Sequence[str]) -> Status:
     return status_of(endpoint, survey)
 
 
-def endpoint_status(endpoint: Endpoint, path: str = PATH, environment: Mapping[str, str] = os.environ) -> Status:
+def endpoint_status(endpoint: Endpoint, path: str = PATH, environment: Mapping[str, str] | None = None) -> Status:
     """The status as the router at `endpoint` sees it. Raises CommandError."""
-    endpoint, body = endpoint_client.send(endpoint, endpoint_client.AdminRequest("GET", path), environment)
+    variables = os.environ if environment is None else environment
+    endpoint, body = endpoint_client.send(endpoint, endpoint_client.AdminRequest("GET", path), variables)
     try:
         return status_of(str(endpoint), msgspec.json.decode(body, type=Survey))
     except (msgspec.DecodeError, DecodeError):

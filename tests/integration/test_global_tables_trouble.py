@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -209,27 +210,12 @@ async def propose(regions: Regions, region: str, name: str, payload: bytes) -> N
         hosted.propose(payload)
 
 
-class Ahead:
-    """A clock that is ahead."""
-
-    def __init__(self, clock: Any, seconds: float) -> None:
-        self._clock = clock
-        self._seconds = seconds
-
-    def boottime(self) -> float:
-        return float(self._clock.boottime())
-
-    def wall(self) -> float:
-        return float(self._clock.wall()) + self._seconds
-
-
 def test_a_link_parks_while_changes_are_ahead_of_the_clock(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     nodes = regions.clusters[EAST].nodes
-    clocks = [node.clock for node in nodes]
-    for node, clock in zip(nodes, clocks, strict=True):
-        node.clock = Ahead(clock, 64.0)
-    try:
+    with pytest.MonkeyPatch.context() as patch:
+        for node in nodes:
+            patch.setattr(node.clock, "wall", lambda: time.time() + 64.0)
         east.put_item(TableName=name, Item={"pk": {"S": "ahead"}})
         until("the link is parked", lambda: status(regions, EAST, name).parked)
         assert "ahead of the clock" in status(regions, EAST, name).last_error
@@ -238,9 +224,6 @@ def test_a_link_parks_while_changes_are_ahead_of_the_clock(east: Any, west: Any,
         assert not status(regions, EAST, name).parked
         west.put_item(TableName=name, Item={"pk": {"S": "ahead"}, "later": {"BOOL": True}})
         until("what follows it wins", lambda: "later" in (get(east, name, "ahead") or {}))
-    finally:
-        for node, clock in zip(nodes, clocks, strict=True):
-            node.clock = clock
 
 
 def test_a_replica_that_is_removed_and_added_again_at_once_begins_anew(east: Any, west: Any, regions: Regions) -> None:

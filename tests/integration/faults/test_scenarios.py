@@ -13,7 +13,7 @@ from trizone.scenario.definition import shipped
 PROGRAM = (sys.executable, str(Path(__file__).parents[3] / "examples/order_writer.py"))
 SCENARIO = """
 description = "<script>"
-seconds = 0.5
+seconds = 2
 fault = [{ kind = "lost-reply", next = 1 }]
 expect = { abandoned_max = 0, nothing_lost = true, nothing_applied_twice = true }
 """
