@@ -57,8 +57,8 @@ class Page:
 
     def add(self, reply: storage_pb2.QueryReply) -> bool:
         """Add a partition's rows. Returns True if the page is full."""
-        if reply.items:
-            self._items.append(reply.items)
+        if items := reply.items:  # each access copies the bytes
+            self._items.append(items)
         self._count += reply.count
         self._scanned_count += reply.scanned_count
         self._size += reply.size

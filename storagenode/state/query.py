@@ -70,7 +70,7 @@ class _Evaluation:
         self._decodes = self._condition is not None or self._paths is not None
         self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
 
-    def take(self, body: bytes) -> int:
+    def add(self, body: bytes) -> int:
         """Add the row to the page if the filter lets it pass; its bytes are decoded only where filter or projection
         ask. Returns the size of the item that was fetched for it, 0 for none. Raises CorruptItem."""
         page, fetched = self._page, 0
@@ -104,7 +104,9 @@ def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: Parti
     start, end = _bounds(request, page)
     page.index = request.index
     prefix = layout.index_key(request.index, b"") if request.index else b""
-    opened, take = codec.opened, _Evaluation(store, request, page, schema).take
+    verbatim = not (request.filter or request.projection or request.fetch or request.count_only)
+    evaluation = None if verbatim else _Evaluation(store, request, page, schema)
+    opened, items = codec.opened, page.items
     held = page.size + page.fetched_size
     held_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
     slice_end = min(held + SLICE_BYTES, held_max + 1)
@@ -117,10 +119,16 @@ def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: Parti
             last_key, last_body = key, body
             rows += 1
             sizes += size
-            held += size + take(body)
+            held += size
+            if evaluation is None:
+                items.append(body)
+            else:
+                held += evaluation.add(body)
             if rows == rows_max or held >= slice_end:
                 finished = page.more = held > held_max or page.scanned_count + rows == request.limit
                 break
+    if verbatim:
+        page.count += rows
     page.scanned_count += rows
     page.size += sizes
     page.last_key, page.last_body = last_key, last_body
