@@ -18,6 +18,7 @@ from playwright.sync_api import Browser, Page
 
 from bench import load
 from bench.browser import chromium, running_console, visit
+from bench.pairs import median_interval
 from bench.requests import create_table, http_request, key_of
 from bench.server import cpu_seconds, megabytes, started_cluster
 from trizone.api_client import ApiClient
@@ -96,16 +97,19 @@ def measure_cost(browser: Browser, url: str, endpoint: str, turns: int, seconds:
         ]
     )
     ratios = []
-    for turn in range(turns):
-        rates = {}
-        for is_open in (True, False) if turn % 2 else (False, True):
-            with browser.new_page() as page:
+    with browser.new_page() as page:  # one for all turns: starting a page keeps the browser busy for a while
+        for turn in range(turns):
+            rates = {}
+            for is_open in (True, False) if turn % 2 else (False, True):
                 if is_open:
                     visit(page, url)
-                send(endpoint, load.for_seconds(requests, seconds / 3))
+                else:
+                    page.goto("about:blank")
+                send(endpoint, load.for_seconds(requests, seconds))
                 rates[is_open] = send(endpoint, load.for_seconds(requests, seconds))
-        ratios.append(rates[True] / rates[False] - 1)
-    print(f"requests a second while open: {statistics.median(ratios):+.1%} ({min(ratios):+.1%} to {max(ratios):+.1%})")
+            ratios.append(rates[True] / rates[False] - 1)
+    low, high = median_interval(ratios)
+    print(f"requests a second while open: {statistics.median(ratios):+.1%} ({low:+.1%} to {high:+.1%})")
 
 
 def measure_cpu(title: str, pid: int, seconds: float) -> None:
