@@ -82,7 +82,7 @@ class Lateness:
     def asked(self, partition: int, epoch: int, now: float) -> None:
         """A replica here is a candidate in `epoch`. Pre-votes are not timed: their retries cannot be told apart."""
         self._asked.setdefault((partition, epoch), now)
-        while now - next(iter(self._asked.values())) > self._extension_max:
+        while self._asked and now - next(iter(self._asked.values())) > self._extension_max:
             self._asked.popitem(last=False)
 
     def answered(self, partition: int, epoch: int, now: float) -> None:

@@ -49,6 +49,14 @@ def test_unreachable_nodes_do_not_hold_up_partitions_on_other_nodes():
     assert window.admit(0.1) == [9999]
 
 
+def test_a_candidacy_may_outlast_its_own_record():
+    lateness = Lateness(TIMING)
+    lateness.asked(1, 7, 0.0)
+    lateness.asked(1, 7, 1000.0)
+    lateness.answered(1, 7, 1001.0)
+    assert lateness.extension(1001.0) == 0
+
+
 def late_by_a_second():
     lateness = Lateness(TIMING)
     lateness.asked(1, 7, 0.0)
