@@ -186,6 +186,7 @@ def test_the_parent_gives_its_space_back_long_before_it_goes():
                 if name.startswith(f"{parent.id:016x}") and name.endswith(".data")
             ]
 
+        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
         await until(made, lambda: len(snapshot_sizes()) == 3 and all(0 < size < 20_000 for size in snapshot_sizes()))
         assert len(replicas(made, parent)) == 3
         for hosted in replicas(made, parent):

@@ -113,6 +113,7 @@ class Scenario(ABC):
             self.violations.append("rows were damaged, and nothing had damaged them")
 
     async def _break(self) -> None:
+        self.cluster.server_errors.clear()  # the first CreateTable may precede the last node's registration
         over = asyncio.Event()
 
         async def work(number: int, step: Callable[[], Awaitable[None]]) -> None:
