@@ -116,7 +116,7 @@ def retry_done_twice():
         yield
 
 
-@mutant(ITEMS, "rows and log differ", **_LATE)
+@mutant(ITEMS, "outside its range", **_LATE)
 def key_accepted_by_both_children():
     """Children do not check their range, and a batch goes wholly to the child that owns its first key."""
 

@@ -130,6 +130,14 @@ class Scenario(ABC):
         await asyncio.wait(working)  # which takes them no longer than their patience
         for task in working:
             task.result()
+        if not self._plan.server_errors:  # other plans may have damaged or closed stores
+            self._check_ranges()
+
+    def _check_ranges(self) -> None:
+        for member in self.cluster.nodes:
+            for hosted in member.hosted_all():
+                if [key for key, _ in hosted.store.scan(b"", b"") if key not in hosted.keys]:
+                    self.violations.append(f"partition {hosted.partition_id} holds a key outside its range")
 
     async def _serves_again(self) -> None:
         """Every partition is led soon; replicas that are made anew elsewhere may take longer to be equal."""
