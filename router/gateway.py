@@ -251,18 +251,16 @@ class Gateway:
         )
 
     def _run(self, plan: Plan, journey: _RequestHandler) -> None:
-        match plan:
-            case Single():
-                journey.reply = plan.reply
-                self._executor.submit(plan.call, journey.done)
-            case Immediate():
-                journey.succeed(plan.body)
-            case Work():
-                task = asyncio.create_task(self._work(plan, journey))
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
+        if isinstance(plan, Single):
+            journey.reply = plan.reply
+            self._executor.submit(plan.call, journey.done)
+        elif isinstance(plan, Immediate):
+            journey.succeed(plan.body)
+        else:
+            self._tasks.add(asyncio.create_task(self._work(plan, journey)))
 
     async def _work(self, work: Work, journey: _RequestHandler) -> None:
+        task = asyncio.current_task()
         try:
             body = await work.run()
         except StalePlanError as error:
@@ -273,6 +271,8 @@ class Gateway:
             journey.fail_unexpectedly()
         else:
             journey.succeed(body)
+        finally:
+            self._tasks.discard(task)  # a done callback would cost another turn of the event loop
 
     def _plan_again(self, error: StalePlanError, journey: _RequestHandler) -> None:
         """Plan again with the new catalog, after the table changed during the request."""

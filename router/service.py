@@ -35,6 +35,7 @@ from trizone.router.limits import Limits
 from trizone.router.metrics import RequestMetrics
 from trizone.router.operations import REGISTRY
 from trizone.router.reads.index_wait import IndexWaitingExecutor
+from trizone.router.request_queue import RequestQueue
 from trizone.router.scaling.operations import SCALING_REGISTRY
 from trizone.router.shapes.model import scaling_targets, targets
 from trizone.router.status_page import status_pages
@@ -109,7 +110,7 @@ class Router:
             requests_per_second=settings.requests_per_address_per_second,
         )
         self._http = HttpServer(
-            self._gateway.handle,
+            RequestQueue(self._gateway.handle).add,
             clock,
             headers_max=settings.max_headers,
             body_max=settings.max_body,
