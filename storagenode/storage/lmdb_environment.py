@@ -52,17 +52,19 @@ class Environment:
             self._page_bytes: int = self._lmdb.stat()["psize"]
             self.map_bytes: int = self._lmdb.info()["map_size"]
         self._room = RoomAhead(path if is_file else f"{path}/{DATA_FILE}")
+        self._reading: lmdb.Transaction[bytes] | None = None
         self._copies: list[LmdbCopy] = []
         self._scans: set[object] = set()
         self._syncing = threading.Lock()
 
     def get(self, key: bytes) -> bytes | None:
-        """The value of one row."""
+        """The value of one row. Gets share a read transaction until the next write."""
         try:
-            with self._lmdb.begin() as reading:
-                value: bytes | None = reading.get(key)
-                return value
+            if self._reading is None:
+                self._reading = self._lmdb.begin()
+            return self._reading.get(key)
         except lmdb.Error as error:
+            self._end_reading()
             raise translated(error) from error
 
     def scan(self, rows: Callable[[lmdb.Cursor], Iterator[T]]) -> Generator[T, None, None]:
@@ -84,7 +86,10 @@ class Environment:
             raise ReadInterrupted("the store's map was full and had to grow during a scan")
 
     def write(self, change: Callable[[lmdb.Transaction[bytes]], T], end_scans: Callable[[], None]) -> T:
-        """Run `change` in one transaction, again if the map was too small. `end_scans` precedes a forced resize."""
+        """Run `change` in one transaction, again if the map was too small. `end_scans` precedes a forced resize.
+
+        `change` must read through its transaction, not with `get`.
+        """
         with _lmdb_errors():
             file_bytes = self._file_bytes()
             self._room.keep(file_bytes)
@@ -123,6 +128,7 @@ class Environment:
     def close(self) -> None:
         """Close without syncing. Ends copies, and waits for a sync in flight."""
         self._end_copies("the store was closed")
+        self._end_reading()
         self._room.close()
         with self._syncing:
             _closing.add(self._syncing)
@@ -132,6 +138,7 @@ class Environment:
                 _closing.remove(self._syncing)
 
     def _transact(self, change: Callable[[lmdb.Transaction[bytes]], T]) -> T:
+        self._end_reading()
         with self._lmdb.begin(write=True) as writing:
             try:
                 return change(writing)
@@ -158,10 +165,16 @@ class Environment:
         self._resize(size)
 
     def _resize(self, size: int) -> None:
+        self._end_reading()
         with self._syncing:
             self.map_bytes = size
             self._scans.clear()
             self._lmdb.set_mapsize(size)
+
+    def _end_reading(self) -> None:
+        reading, self._reading = self._reading, None
+        if reading is not None:
+            reading.abort()
 
     def _end_copies(self, reason: str) -> None:
         for copy in self._copies:
