@@ -14,9 +14,8 @@ if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
 
 GATHER_SECONDS: Final = 0.05
-SMALL_PER_PASS: Final = 3
 PASSES_MAX: Final = 10
-"""With many busy partitions each has few entries. They take turns, but none waits for more passes than this."""
+"""Replicas with few entries take turns, but none waits for more passes than this."""
 BACKLOG: Final = 32
 """While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
 
@@ -56,13 +55,16 @@ class Applier:
 
     def _arm(self) -> None:
         if self._timer is None and self._gathering:
-            self._timer = asyncio.get_running_loop().call_later(GATHER_SECONDS, self._take_due)
+            # Nodes on one machine share this clock. Applying at the same moments, they stall writes once, not twice.
+            loop = asyncio.get_running_loop()
+            self._timer = loop.call_at((round(loop.time() / GATHER_SECONDS) + 1) * GATHER_SECONDS, self._take_due)
 
     def _take_due(self) -> None:
         self._timer = None
         self._passes += 1
+        turns = len(self._gathering) / PASSES_MAX  # spreads many small replicas evenly over the passes
         for rank, (hosted, last_pass) in enumerate(list(self._gathering.items())):
-            if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
+            if rank < turns or last_pass <= self._passes or not hosted.applying.is_small:
                 del self._gathering[hosted]
                 self._waiting[hosted] = None
         self._wanted.set()

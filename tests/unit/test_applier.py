@@ -74,6 +74,23 @@ def test_entries_gather_until_their_time_is_over_or_something_waits() -> None:
     run_virtual(scenario())
 
 
+def test_the_nodes_of_a_machine_apply_at_the_same_moments() -> None:
+    async def scenario() -> None:
+        loop, moments, running = asyncio.get_running_loop(), [], []
+        for _ in range(3):
+            applier, hosted, _ = _made([])
+            hosted.flush = lambda: moments.append(loop.time())
+            running.append(asyncio.create_task(applier.run()))
+            applier.later(hosted)
+            await asyncio.sleep(GATHER_SECONDS / 5)
+        await asyncio.sleep(GATHER_SECONDS)
+        assert moments == [moments[0]] * 3
+        for task in running:
+            task.cancel()
+
+    run_virtual(scenario())
+
+
 def test_urgent_replicas_pass_a_backlog_without_starving_it() -> None:
     async def scenario() -> None:
         happened: list[str] = []
@@ -103,7 +120,7 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
             applier.later(small)
         applier.later(large)
         await asyncio.sleep(0.06)
-        assert (happened.count("small"), happened.count("first")) == (3, 1)
+        assert (happened.count("small"), happened.count("first")) == (11, 1)
         await asyncio.sleep(0.45)
         assert happened.count("small") == 100
         running.cancel()
