@@ -116,6 +116,9 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """The shortest time without a leader before a follower starts an election."""
     election_timeout_max: Seconds = 1.100
     """The longest such time. Must be longer than `election_timeout_min`."""
+    second_follower_delay: Annotated[float, Meta(ge=0, le=0.1)] = 0.0
+    """How many seconds a leader collects entries for the follower that its quorum does not need. This saves CPU and
+    syncs; if the other follower stalls, writes wait this much longer. `trizone up` sets 0.02 with gathered leaders."""
     report_interval: Seconds = 1.0
     """Time between reports to auto-admin."""
     log_segment_bytes: Bytes = 64 << 20

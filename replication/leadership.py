@@ -155,6 +155,21 @@ class Leadership:
         """The lowest match position among the voters."""
         return min((progress.match for progress in self._progress.values()), default=self._log.last_position)
 
+    def substitute_for(self, peer: int) -> tuple[int, bool] | None:
+        """The follower that completes a quorum without `peer`, and whether its log is longer rather than as long.
+
+        None unless the partition has just three voters, and both followers are receiving new entries.
+        """
+        membership = self._membership
+        if len(self._progress) != 2 or len(membership.voters) != 3 or membership.old_voters or self.handing_to:
+            return None
+        first, second = self._progress
+        other = second if peer == first else first
+        own, others = self._progress.get(peer), self._progress[other]
+        if own is None or own.probing or others.probing or others.match < own.match:
+            return None
+        return None if own.next < self._log.memory_first else (other, others.match > own.match)
+
     def has_for(self, peer: int) -> bool:
         """Whether `append_for` has something to send or to fetch."""
         progress = self._progress.get(peer)

@@ -32,6 +32,11 @@ class Sending:
         state = self._state
         return state.leading is not None and state.leading.has_waiting_peers
 
+    def substitute_for(self, peer: int) -> tuple[int, bool] | None:
+        """On a leader, as `Leadership.substitute_for`."""
+        state = self._state
+        return None if state.leading is None else state.leading.substitute_for(peer)
+
     def append_for(self, peer: int, max_bytes: int) -> Append | Fetch | None:
         """What to send to a peer now that its lane is free: at least one entry, else as many as fit in `max_bytes`.
 

@@ -13,6 +13,7 @@ from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.elections import ElectionTimers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.participants import Participants
@@ -25,6 +26,7 @@ class NodeEvents:
     def __init__(
         self,
         peers: Peers,
+        sending: ThriftySending,
         elections: ElectionTimers,
         applier: Applier,
         reports: ReplicaReports,
@@ -36,6 +38,7 @@ class NodeEvents:
         coordinator: SplitCoordinator,
     ) -> None:
         self._peers = peers
+        self._sending = sending
         self._elections = elections
         self._applier = applier
         self._reports = reports
@@ -55,9 +58,7 @@ class NodeEvents:
 
     def wake(self, hosted: HostedReplica, peer: int) -> None:
         """There are entries for replica `peer`."""
-        link = self._peers.link(hosted.nodes.get(peer, 0))
-        if link is not None:
-            link.wake(hosted, peer)
+        self._sending.wake(hosted, peer)
 
     def members_changed(self, hosted: HostedReplica) -> None:
         """Report to auto-admin, and send new voters a beat now so that they confirm the lease."""

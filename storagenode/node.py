@@ -53,6 +53,7 @@ from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.read_pacing import BUSY_REQUESTS
@@ -340,6 +341,7 @@ class StorageNode:
         )
         self._events: NodeEvents = NodeEvents(
             peers,
+            ThriftySending(peers.link, self.settings.second_follower_delay),
             self.elections,
             self.applier,
             self.reports.replicas,

@@ -34,6 +34,8 @@ REPLACE_AFTER_S = 300.0
 CORES_PER_NODE_TO_SPREAD = 2
 """With fewer cores than this for each storage node, gathered leaders are faster:
 docs/decisions/0005-where-leaders-sit.md."""
+SECOND_FOLLOWER_DELAY_S = 0.02
+"""For a cluster that is short of cores, and so gathers its leaders."""
 AUTO_ADMIN = "auto-admin"
 """The first member of auto-admin; others are auto-admin-2 and so on."""
 REPLICATOR = "replicator"
@@ -145,6 +147,7 @@ def compose(
                 metrics_listen=address(name, "metrics"),
                 data=str(data / "nodes" / name),
                 auto_admins=tuple(address(admin) for admin in admins),
+                second_follower_delay=SECOND_FOLLOWER_DELAY_S if leaders == "gathered" else 0.0,
             ),
         )
         for name, zone in nodes.items()

@@ -79,6 +79,7 @@ class AppendLane:
         self._sequence = 0
         self._in_flight = False
         self._sent_at = 0.0
+        self.round_trip = 0.0
         self._collecting = False
         self._carried: dict[int, tuple[int, int]] = {}
 
@@ -127,6 +128,7 @@ class AppendLane:
         if not self._in_flight or sequence != self._sequence:
             return None
         self._in_flight = False
+        self.round_trip = self._link.now() - self._sent_at
         self.kick()
         return self._carried
 
@@ -195,6 +197,8 @@ class PeerLink:
         self.beats = beats
         self.stateless: set[int] = set()
         """The partitions whose replica on that node logs entries, but has no state."""
+        self.sends_large_batches = False
+        """Whether the last live batch was more than half full."""
         self._listener = listener
         self._clock = clock
         self._transport = transport
@@ -205,6 +209,11 @@ class PeerLink:
         self._fetched: list[tuple[HostedReplica, Append]] = []
         self._silent_since: float | None = None  # when the oldest unanswered beat was sent
         self._enrolled_something = False
+
+    @property
+    def round_trip(self) -> float:
+        """The seconds until the last live batch was acknowledged."""
+        return self._live.round_trip
 
     async def run(self) -> None:
         """Keep both lanes up, until cancelled."""
@@ -260,6 +269,8 @@ class PeerLink:
                 append = append_to_wire(hosted.partition_id, made)
                 appends.append(append)
                 room -= len(append.entries)
+        if appends:
+            self.sends_large_batches = room < BATCH_BYTES // 2
         if self._dirty:
             self._live.kick()
         return appends
@@ -297,7 +308,7 @@ class PeerLink:
         if self.stateless or answer.stateless:
             self.stateless = (self.stateless - carried.keys()).union(answer.stateless)
         unanswered = dict(carried)
-        for appended in answer.appended:
+        for appended in answer.appended[:]:
             unanswered.pop(appended.partition, None)
             if (hosted := self._listener.hosted(appended.partition, appended.to_replica)) is not None:
                 self._fetching.discard(hosted)

@@ -243,7 +243,7 @@ class Peers:
 
     def _take_appends(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
         batch = InboundBatch(outbox, self.frame(frame.from_node), frame.appends.sequence, len(frame.appends.appends))
-        for append in frame.appends.appends:
+        for append in frame.appends.appends[:]:
             hosted = self.hosted(append.partition, append.to_replica)
             if hosted is None:
                 batch.reply(append.partition, None)

@@ -63,7 +63,9 @@ def draw_shape(random: Random) -> Shape:
     settings: dict[str, Any] = {"scrub_interval": SCRUB_SECONDS, "log_segment_bytes": SEGMENT_BYTES}
     if random.random() < 0.75:
         settings |= {**TRIMMING, "log_keep_seconds": random.choice((0.5, 5.0, 20.0))}
-    return Shape(zones, partitions, auto_admins, replace_after, settings, draw_split_pause(random))
+    split_pause = draw_split_pause(random)
+    settings["second_follower_delay"] = random.choice((0.0, 0.02))
+    return Shape(zones, partitions, auto_admins, replace_after, settings, split_pause)
 
 
 def draw_split_pause(random: Random) -> tuple[float, float] | None:

@@ -1,0 +1,51 @@
+"""Thrifty replication: one follower completes the quorum, and the other gets the same entries in fewer batches.
+
+Where nodes share cores and a disk, the second follower's messages and syncs only delay the first one's
+(docs/decisions/0021-hot-paths.md). Commit rules do not change. If the first follower stalls, the second overtakes it
+within the delay, and is then sent to first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.links import PeerLink
+
+
+class ThriftySending:
+    """Wakes the links for all of a node's leaders. With a `delay` of 0 seconds, no follower waits."""
+
+    def __init__(self, link: Callable[[int], PeerLink | None], delay: float) -> None:
+        self._link = link
+        self._delay = delay
+        self._deferred: dict[tuple[HostedReplica, int], None] = {}
+
+    def wake(self, hosted: HostedReplica, peer: int) -> None:
+        """Send to replica `peer`, now or within the delay."""
+        link = self._link(hosted.node_of(peer))
+        if link is None:
+            return
+        if self._delay and self._is_second(hosted, peer, link):
+            if not self._deferred:
+                asyncio.get_running_loop().call_later(self._delay, self._wake_deferred)
+            self._deferred[hosted, peer] = None
+        else:
+            link.wake(hosted, peer)
+
+    def _is_second(self, hosted: HostedReplica, peer: int, link: PeerLink) -> bool:
+        substitute = hosted.replica.sending.substitute_for(peer)
+        if substitute is None or link.sends_large_batches:
+            return False
+        other, is_ahead = substitute
+        other_link = self._link(hosted.node_of(other))
+        if other_link is None or other_link.round_trip > self._delay:
+            return False
+        return is_ahead or other_link.node < link.node  # by node, so that all partitions spare the same one
+
+    def _wake_deferred(self) -> None:
+        deferred, self._deferred = self._deferred, {}
+        for hosted, peer in deferred:
+            if (link := self._link(hosted.node_of(peer))) is not None:
+                link.wake(hosted, peer)
