@@ -125,6 +125,8 @@ def _dropped(wanted: Topology, seen: View) -> frozenset[int]:
 
 def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: Table, index: Index | None) -> int:
     """How many partitions a new table or global index gets. The maximum bounds only what its throughput adds."""
+    if table.internal and settings.leaders == "gathered":
+        return 1  # more partitions of the ledger would add log entries, but no cores
     throttled = policy_of(topology).applies_to(table)
     on_demand = settings.partitions_per_throttled_table if throttled else settings.partitions_per_table
     least, count = (

@@ -21,6 +21,7 @@ from trizone.cluster.configuration import read_settings
 from trizone.cluster.cpu import CpuTimes
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.ledger import ledger_table
 from trizone.cluster.load import Load
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.splits import split_summary
@@ -268,3 +269,9 @@ def test_partitions_of_a_new_table(table, explicit, count):
     settings = read_settings(AutoAdminSettings, [], {"TRIZONE_CLUSTER_ID": "c", "TRIZONE_DATA": "d", **given})
     topology = Plane(**table).topology
     assert initial_partitions(topology, settings, topology.table(1), None) == count
+
+
+@pytest.mark.parametrize(("leaders", "count"), [("gathered", 1), ("spread", 3)])
+def test_partitions_of_a_new_ledger(leaders, count):
+    settings = AutoAdminSettings(cluster_id="c", data="d", leaders=leaders)
+    assert initial_partitions(Plane().topology, settings, ledger_table(0.0), None) == count
