@@ -19,7 +19,7 @@ Rows stay for 10 minutes after their last change.
 from __future__ import annotations
 
 import struct
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from binascii import b2a_base64
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -29,12 +29,13 @@ from typing import Any, Final
 import msgspec
 import orjson
 
-from trizone.cluster.requests.call import Call, NodeOperation
+from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import item_size
-from trizone.dynamo.keys import row_key
+from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import Item, dump, load
 
@@ -48,6 +49,14 @@ _TYPES: Any = {"id": "B"}
 _NAMES = {"#at": "at", "#items": "items"}
 _UNCLAIMED = "NOT claims > :zero OR #at < :oldest"
 _PLACE = struct.Struct("<QH")
+# Every transaction writes one of these rows. Their canonical JSON takes half the time of building and sizing an item.
+_CLAIM_ROW = b'{"at":{"N":"%d"},"claims":{"N":"1"},"id":{"B":"%b"},"payload":{"B":"%b"},"version":{"N":"1"}}'
+_COMMIT_ROW = (
+    b'{"at":{"N":"%d"},"attempt":{"B":"%b"},"id":{"B":"%b"},"items":{"B":"%b"},"payload":{"B":"%b"},'
+    b'"sizes":{"B":"%b"},"version":{"N":"1"}}'
+)
+_CLAIM_ROW_SIZE = item_size(load(_CLAIM_ROW % (0, b"", b""))) - number.size("0")
+_COMMIT_ROW_SIZE = item_size(load(_COMMIT_ROW % (0, b"", b"", b"", b"", b""))) - number.size("0")
 
 
 class ItemLocation(msgspec.Struct, frozen=True):
@@ -100,9 +109,12 @@ def ledger_table(created: float) -> Table:
     )
 
 
-def ledger_call(table: Table, operation: NodeOperation, operation_id: int = 0) -> Call:
+def ledger_call(
+    table: Table,
+    operation: storage_pb2.Get | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete,
+    operation_id: int = 0,
+) -> Call:
     """The call that carries one of the operations below to its partition."""
-    assert isinstance(operation, storage_pb2.Get | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete)
     return Call(table, operation.key, operation, operation_id)
 
 
@@ -122,8 +134,8 @@ def commit(
         {
             **_claim_values(payload, now_ms),
             ":attempt": _binary(attempt),
-            ":items": _packed_places(items),
-            ":sizes": _packed_sizes(sizes),
+            ":items": _binary(_packed_places(items)),
+            ":sizes": _binary(_packed_sizes(sizes)),
         },
     )
 
@@ -132,8 +144,10 @@ def first_commit(
     transaction: bytes, attempt: bytes, payload: bytes, items: Sequence[ItemLocation], sizes: Sequence[int], now_ms: int
 ) -> storage_pb2.Put:
     """A cheaper `commit` for a new key. Fails if there is any row, and does not return it."""
-    attributes = {"attempt": _binary(attempt), "items": _packed_places(items), "sizes": _packed_sizes(sizes)}
-    return _first_row(transaction, payload, now_ms, attributes)
+    places, packed_sizes = _packed_places(items), _packed_sizes(sizes)
+    row = _COMMIT_ROW % (now_ms, *map(b64encode, (attempt, transaction, places, payload, packed_sizes)))
+    size = _COMMIT_ROW_SIZE + len(attempt) + len(places) + len(packed_sizes)
+    return _first_row(transaction, row, size + len(payload), now_ms)
 
 
 def refuse(transaction: bytes, attempt: bytes, now_ms: int) -> storage_pb2.Update:
@@ -163,7 +177,8 @@ def claim(transaction: bytes, payload: bytes, now_ms: int) -> storage_pb2.Update
 
 def first_claim(transaction: bytes, payload: bytes, now_ms: int) -> storage_pb2.Put:
     """A cheaper `claim` for a new key. Fails if there is any row, and does not return it."""
-    return _first_row(transaction, payload, now_ms, {"claims": {"N": "1"}})
+    row = _CLAIM_ROW % (now_ms, b64encode(transaction), b64encode(payload))
+    return _first_row(transaction, row, _CLAIM_ROW_SIZE + len(payload), now_ms)
 
 
 def add_claims(transaction: bytes, payload: bytes, count: int) -> storage_pb2.Update:
@@ -236,10 +251,10 @@ _NO_ROW = Row(b"")
 _CONDITION_FAILED = "ConditionalCheckFailedException"
 
 
-def _first_row(transaction: bytes, payload: bytes, now_ms: int, attributes: Item) -> storage_pb2.Put:
-    row = {"id": _binary(transaction), "payload": _binary(payload), "at": {"N": str(now_ms)}, "version": {"N": "1"}}
-    row |= attributes
-    put = storage_pb2.Put(key=row_key(_KEYS, _TYPES, row), item=dump(row), size=item_size(row))
+def _first_row(transaction: bytes, row: bytes, size: int, now_ms: int) -> storage_pb2.Put:
+    """`size` lacks the values of `id` and `at`."""
+    put = storage_pb2.Put()
+    put.key, put.item, put.size = _row_key(transaction), row, size + len(transaction) + number.size(str(now_ms))
     put.condition.tree = _no_row_yet()
     return put
 
@@ -263,7 +278,7 @@ def _update(transaction: bytes, update: str, condition: str, values: Item) -> st
 
 
 def _row_key(transaction: bytes) -> bytes:
-    return row_key(_KEYS, _TYPES, {"id": _binary(transaction)})
+    return partition_hash("B", _text(transaction))
 
 
 def _text(data: bytes) -> str:
@@ -278,12 +293,12 @@ def _bytes(item: Item, name: str) -> bytes:
     return b64decode(item[name]["B"]) if name in item else b""
 
 
-def _packed_places(items: Sequence[ItemLocation]) -> dict[str, Any]:
-    return _binary(b"".join([_PLACE.pack(item.table, len(item.key)) + item.key for item in items]))
+def _packed_places(items: Sequence[ItemLocation]) -> bytes:
+    return b"".join([_PLACE.pack(item.table, len(item.key)) + item.key for item in items])
 
 
-def _packed_sizes(sizes: Sequence[int]) -> dict[str, Any]:
-    return _binary(struct.pack(f"<{len(sizes)}I", *sizes))
+def _packed_sizes(sizes: Sequence[int]) -> bytes:
+    return struct.pack(f"<{len(sizes)}I", *sizes)
 
 
 def _places(data: bytes) -> tuple[ItemLocation, ...]:

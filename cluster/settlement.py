@@ -57,10 +57,13 @@ async def finish(caller: SettlementCaller, attempt: bytes, items: Sequence[ItemL
     while True:
         topology = caller.topology
         results = await caller.call_all(finish_calls(topology, attempt, items, commit=commit))
+        has_split = False
         for result in results:
-            if isinstance(result, ApiError) and not isinstance(result, StalePlanError):
-                raise result
-        if not any(isinstance(result, PartitionSplitError) for result in results):
+            if isinstance(result, ApiError):
+                if not isinstance(result, StalePlanError):
+                    raise result
+                has_split |= isinstance(result, PartitionSplitError)
+        if not has_split:
             return  # any other stale plan is for a deleted table
         if caller.topology is topology:
             raise PartitionSplitError

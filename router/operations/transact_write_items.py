@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Any
 
 import msgspec
 import orjson
 
-from trizone.cluster.requests.writes import action_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
@@ -17,7 +16,7 @@ from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, update_too_large, value_size
-from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, dump
 from trizone.router.consumed import body_of
@@ -58,7 +57,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan a TransactWriteItems request. Raises ApiError."""
     check_regions("TransactWriteItems", body, context.region)
     actions = [_action(member) for member in body["TransactItems"]]
-    if (size := sum(action.size for action in actions)) > PAYLOAD_SIZE_MAX:
+    if (size := sum([action.size for action in actions])) > PAYLOAD_SIZE_MAX:
         raise validation(f"Transaction payload size cannot exceed 4MB. Payload Size: {size}")
 
     def for_tables(tables: dict[str, Table]) -> Plan:
@@ -74,7 +73,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
         return Work(run)
 
-    return with_tables(context, list(dict.fromkeys(action.parameters["TableName"] for action in actions)), for_tables)
+    return with_tables(context, list({action.parameters["TableName"]: None for action in actions}), for_tables)
 
 
 def payload_of(body: dict[str, Any], actions: str) -> object:
@@ -100,11 +99,9 @@ def identity_of(context: RequestContext, token: str | None, payload: object) -> 
 
 
 def _action(member: dict[str, Any]) -> _Action:
-    kinds = [kind for kind in _SINGLE if kind in member]
-    if len(kinds) > 1:
+    if len(member) > 1:  # shape validation has dropped null and unknown members
         raise validation("TransactItems can only contain one of Check, Put, Update or Delete")
-    (kind,) = kinds
-    parameters = member[kind]
+    ((kind, parameters),) = member.items()
     compiled, item = compile_action(_SINGLE[kind], parameters, "Item" if kind == "Put" else "Key")
     if compiled.update is not None and compiled.update_size > ITEM_SIZE_MAX:
         raise update_too_large()
@@ -133,12 +130,20 @@ def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> list[Trans
 
 def _member(index: int, action: _Action, table: Table) -> TransactionAction:
     check_key_paths(action.compiled, table)
-    operation = _WIRE[action.kind](action, table)
-    key = key_of(table, action.item) if action.kind == "Put" else action.item
-    return TransactionAction(index, table, key, action_key(operation), operation)
+    if action.kind == "Put":
+        return _put(index, action, table)
+    validate_key(table, action.item)
+    row = row_key(table.keys, table.attribute_types, action.item)
+    if action.kind == "Update":
+        sent = storage_pb2.Action(update=_update(row, action, table))
+    elif action.kind == "Delete":
+        sent = storage_pb2.Action(delete=storage_pb2.Delete(key=row, condition=_condition(action)))
+    else:
+        sent = storage_pb2.Action(check=storage_pb2.Check(key=row, condition=_condition(action)))
+    return TransactionAction(index, table, action.item, row, sent)
 
 
-def _put(action: _Action, table: Table) -> storage_pb2.Action:
+def _put(index: int, action: _Action, table: Table) -> TransactionAction:
     item = action.item
     validate_item_key(table, item)
     validate_index_keys(table, item)
@@ -147,18 +152,16 @@ def _put(action: _Action, table: Table) -> storage_pb2.Action:
     sent = storage_pb2.Action()
     put = sent.put  # filled in place: the constructor would copy the item twice more
     put.key, put.item, put.size = row, dump(item), action.item_size
-    if (condition := wire_condition(action.compiled, action.parameters)) is not None:
+    if (condition := _condition(action)) is not None:
         put.condition.CopyFrom(condition)
-    return sent
+    return TransactionAction(index, table, item, row, sent)
 
 
-def _update(action: _Action, table: Table) -> storage_pb2.Action:
-    validate_key(table, action.item)
+def _update(row: bytes, action: _Action, table: Table) -> storage_pb2.Update:
     if action.compiled.update is not None:
         check_update_keys(action.compiled.update, table.keys)
         validate_index_keys(table, _assigned(action.compiled), before={})
-    row = row_key(table.keys, table.attribute_types, action.item)
-    return storage_pb2.Action(update=wire_update(row, action.item, action.compiled, action.parameters))
+    return wire_update(row, action.item, action.compiled, action.parameters)
 
 
 def _assigned(compiled: Compiled) -> Item:
@@ -170,23 +173,5 @@ def _assigned(compiled: Compiled) -> Item:
     }
 
 
-def _delete(action: _Action, table: Table) -> storage_pb2.Action:
-    validate_key(table, action.item)
-    row = row_key(table.keys, table.attribute_types, action.item)
-    condition = wire_condition(action.compiled, action.parameters)
-    return storage_pb2.Action(delete=storage_pb2.Delete(key=row, condition=condition))
-
-
-def _check(action: _Action, table: Table) -> storage_pb2.Action:
-    validate_key(table, action.item)
-    row = row_key(table.keys, table.attribute_types, action.item)
-    condition = wire_condition(action.compiled, action.parameters)
-    return storage_pb2.Action(check=storage_pb2.Check(key=row, condition=condition))
-
-
-_WIRE: dict[str, Callable[[_Action, Table], storage_pb2.Action]] = {
-    "Put": _put,
-    "Update": _update,
-    "Delete": _delete,
-    "ConditionCheck": _check,
-}
+def _condition(action: _Action) -> storage_pb2.Condition | None:
+    return wire_condition(action.compiled, action.parameters)

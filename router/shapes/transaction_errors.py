@@ -7,7 +7,7 @@ from typing import Any
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.shapes.errors import constraints_failed, failed, path_of
-from trizone.router.shapes.item_errors import name_constraints, without_value
+from trizone.router.shapes.item_errors import TABLE_NAME_OR_ARN, name_constraints, without_value
 
 ACTION_KINDS = {"TransactWriteItems": ("Put", "Update", "Delete", "ConditionCheck"), "TransactGetItems": ("Get",)}
 
@@ -20,6 +20,8 @@ _CHECKED_FIRST = tuple(
 
 def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -> None:
     """Raises ValidationException if the request fails a constraint; `errors` are the model's failed constraints."""
+    if not errors and _names_are_valid(body["TransactItems"]):
+        return
     for text in _CHECKED_FIRST:
         for error in errors:
             if text in error:
@@ -35,6 +37,15 @@ def check_transaction(operation: str, body: dict[str, Any], errors: list[str]) -
             own.append(failed("", "transactItems", _NO_ACTION))
     if own or errors:
         raise constraints_failed(list(dict.fromkeys(own + errors)))
+
+
+def _names_are_valid(actions: list[dict[str, Any]]) -> bool:
+    """A quick check of actions that satisfy the model's constraints."""
+    for action in actions:
+        for parameters in action.values():
+            if not TABLE_NAME_OR_ARN.fullmatch(parameters["TableName"]):
+                return False
+    return all(actions)
 
 
 def table_names(operation: str, body: dict[str, Any]) -> Iterator[tuple[int, str, str]]:

@@ -15,12 +15,14 @@ from trizone.cluster.settlement import finish_calls, settle
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import split_hashes
+from trizone.dynamo.keys import row_key, split_hashes
 from trizone.dynamo.table import encode_table
+from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.decisions import Answer, Propose
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.writes import OldItem, decide_update
 from trizone.storagenode.storage.memory_store import MemoryStore
 
 NOW = 1_800_000_000_000
@@ -225,3 +227,16 @@ def test_a_first_row_equals_the_updates_row_and_never_replaces_one(put, update, 
     refused.refuse()
     assert refused.do(put(*arguments)) is not None
     assert refused.row().refused == {A}
+
+
+@pytest.mark.parametrize("now", [0, 7, NOW, NOW + 10, NOW + 123])
+@pytest.mark.parametrize("count", [1, 2, 3, 100])
+def test_a_first_row_has_the_bytes_and_size_that_the_update_would_store(now, count):
+    commit = (ONE, A, PAYLOAD, (ITEMS * 50)[:count], [9] * count, now)
+    for put, update in (
+        (ledger.first_commit(*commit), ledger.commit(*commit)),
+        (ledger.first_claim(ONE, PAYLOAD, now), ledger.claim(ONE, PAYLOAD, now)),
+    ):
+        stored, table = decide_update(update, OldItem(None, 0)), ledger.ledger_table(0.0)
+        assert (put.item, put.size) == (stored.body, stored.size)
+        assert put.key == row_key(table.keys, table.attribute_types, load(put.item))
