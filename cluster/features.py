@@ -54,6 +54,9 @@ class Feature(IntEnum):
     ARCHIVE = 10
     """Storage nodes keep a table's changes for the archive, and routers run restores."""
 
+    TRANSACTION_GROUPS = 11
+    """Routers send the `Prepares` and `Commits` messages, for which leaders propose PREPARES and COMMITS entries."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -19,9 +19,10 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, reads_changes
+from trizone.cluster.requests.groups import replies_to_group
 from trizone.cluster.requests.lane import Lane
-from trizone.cluster.requests.messages import PendingRequest, replies_to_group
 from trizone.cluster.requests.partition_map import PartitionMap
+from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.requests.routing import (
     AwaitCatalog,
     Fail,
@@ -261,26 +262,23 @@ class Executor:
 
     def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
         self._routes.heard(lane.node)
-        replies: list[storage_pb2.Reply] = []
+        take = lane.unanswered.pop
+        answered: list[tuple[PendingRequest | None, storage_pb2.Reply]] = []
         for reply in batch.replies[:]:
             if reply.count:
-                replies += replies_to_group(reply)
+                answered += [(take(id_, None), each) for id_, each in enumerate(replies_to_group(reply), reply.id)]
             else:
-                replies.append(reply)
-        answered = [(lane.unanswered.pop(reply.id, None), reply) for reply in replies]
+                answered.append((take(reply.id, None), reply))
         lane.answered()  # first, so that the node works on the held writes while clients get their responses
         for request, reply in answered:
-            self._answered(lane, request, reply)
-
-    def _answered(self, lane: Lane, request: PendingRequest | None, reply: storage_pb2.Reply) -> None:
-        if request is None or request.done is None:
-            return  # already timed out
-        if reply.HasField("refusal"):
-            self._refused(request, lane.node, reply.refusal)
-            return
-        if not request.call.any_replica:
-            self._routes.learn(request.partition.id, lane.node)
-        self._finish(request, reply)
+            if request is None or request.done is None:
+                continue  # already timed out
+            if reply.HasField("refusal"):
+                self._refused(request, lane.node, reply.refusal)
+                continue
+            if not request.call.any_replica:
+                self._routes.learn(request.partition.id, lane.node)
+            self._finish(request, reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
         if refusal.HasField("split"):

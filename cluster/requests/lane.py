@@ -16,7 +16,8 @@ from google.protobuf.message import DecodeError
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
-from trizone.cluster.requests.messages import PendingRequest, gathers, message_of, reads
+from trizone.cluster.requests.messages import gathers, message_of, reads
+from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.sender import Sender
 from trizone.cluster.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import storage_pb2
@@ -84,6 +85,8 @@ class Lane:
         """Send `request` with the next batch, or with the next writes."""
         if self._writes and gathers(request.call):
             self.held.append(request)
+            if len(self.held) >= HALF_MIN and len(self.held) >= self._under_way // PARTS:
+                self._release()  # enough for a full message, which the leader decides while it replicates the last
             return
         if not self.waiting:
             if not self.unanswered:
@@ -189,8 +192,7 @@ class Lane:
         if not requests:
             return []
         now = self._clock.boottime()
-        multi_writes = self._enabled(Feature.MULTI_WRITES)
-        message = message_of(self._cluster_id, requests, self._last_id + 1, now, multi_writes=multi_writes)
+        message = message_of(self._cluster_id, requests, self._last_id + 1, now, self._enabled)
         if len(message.data) > BATCH_BYTES_MAX and len(requests) > 1:
             half = len(requests) // 2
             return self._serialized(requests[:half]) + self._serialized(requests[half:])

@@ -45,7 +45,7 @@ class WriteGroup(_message.Message):
     def __init__(self, first_id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., operation_ids: _Optional[_Iterable[int]] = ..., request_ids: _Optional[_Iterable[str]] = ..., keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., updates: _Optional[_Iterable[_Union[Update, _Mapping]]] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "unmetered", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range")
+    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "unmetered", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range")
     ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -70,6 +70,8 @@ class Request(_message.Message):
     TRANSACT_GET_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     WRITES_FIELD_NUMBER: _ClassVar[int]
+    PREPARES_FIELD_NUMBER: _ClassVar[int]
+    COMMITS_FIELD_NUMBER: _ClassVar[int]
     REGIONAL_WRITE_FIELD_NUMBER: _ClassVar[int]
     READ_CHANGES_FIELD_NUMBER: _ClassVar[int]
     READ_REGION_FIELD_NUMBER: _ClassVar[int]
@@ -100,13 +102,15 @@ class Request(_message.Message):
     transact_get: TransactGet
     batch: Batch
     writes: Writes
+    prepares: Prepares
+    commits: Commits
     regional_write: RegionalWrite
     read_changes: ReadChanges
     read_region: ReadRegion
     drop_tombstones: DropTombstones
     digest: Digest
     read_range: ReadRange
-    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., unmetered: bool = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., unmetered: bool = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("tree", "values", "return_old")
@@ -377,20 +381,30 @@ class Batch(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Prepare(_message.Message):
-    __slots__ = ("actions", "transaction", "payload", "attempt", "started_ms", "single_round_id")
+    __slots__ = ("actions", "transaction", "payload", "attempt", "started_ms", "single_round_id", "keys")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     STARTED_MS_FIELD_NUMBER: _ClassVar[int]
     SINGLE_ROUND_ID_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[Action]
     transaction: bytes
     payload: bytes
     attempt: bytes
     started_ms: int
     single_round_id: int
-    def __init__(self, actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., attempt: _Optional[bytes] = ..., started_ms: _Optional[int] = ..., single_round_id: _Optional[int] = ...) -> None: ...
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., attempt: _Optional[bytes] = ..., started_ms: _Optional[int] = ..., single_round_id: _Optional[int] = ..., keys: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Prepares(_message.Message):
+    __slots__ = ("prepares", "operation_ids")
+    PREPARES_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_IDS_FIELD_NUMBER: _ClassVar[int]
+    prepares: _containers.RepeatedCompositeFieldContainer[Prepare]
+    operation_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, prepares: _Optional[_Iterable[_Union[Prepare, _Mapping]]] = ..., operation_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Finish(_message.Message):
     __slots__ = ("attempt", "commit", "keys")
@@ -401,6 +415,12 @@ class Finish(_message.Message):
     commit: bool
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     def __init__(self, attempt: _Optional[bytes] = ..., commit: bool = ..., keys: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Commits(_message.Message):
+    __slots__ = ("commits",)
+    COMMITS_FIELD_NUMBER: _ClassVar[int]
+    commits: _containers.RepeatedCompositeFieldContainer[Finish]
+    def __init__(self, commits: _Optional[_Iterable[_Union[Finish, _Mapping]]] = ...) -> None: ...
 
 class TransactGet(_message.Message):
     __slots__ = ("gets", "versions_only")
@@ -757,7 +777,7 @@ class IndexStatistics(_message.Message):
     def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ...) -> None: ...
 
 class TransactReply(_message.Message):
-    __slots__ = ("results", "earlier", "sizes", "old_sizes", "new_sizes")
+    __slots__ = ("results", "earlier", "sizes", "old_sizes", "new_sizes", "counts")
     class Earlier(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[TransactReply.Earlier]
@@ -773,12 +793,14 @@ class TransactReply(_message.Message):
     SIZES_FIELD_NUMBER: _ClassVar[int]
     OLD_SIZES_FIELD_NUMBER: _ClassVar[int]
     NEW_SIZES_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
     results: _containers.RepeatedCompositeFieldContainer[ActionResult]
     earlier: TransactReply.Earlier
     sizes: _containers.RepeatedScalarFieldContainer[int]
     old_sizes: _containers.RepeatedScalarFieldContainer[int]
     new_sizes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ..., new_sizes: _Optional[_Iterable[int]] = ...) -> None: ...
+    counts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ..., new_sizes: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ActionResult(_message.Message):
     __slots__ = ("write", "failure")

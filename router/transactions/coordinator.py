@@ -157,9 +157,7 @@ class Coordinator:
         """One attempt; None when another one must be made. Raises ApiError."""
         table = await self._ledger()
         attempt = self._context.random.bytes(16)
-        prepared = await self._executor.call_all(
-            [self._prepare(part, attempt, number) for number, part in enumerate(parts)]
-        )
+        prepared = await self._executor.call_all(self._prepares(parts, attempt))
         first = single_round_outcome(self._members, prepared)
         if isinstance(first, Done):
             return first  # every part inherited the operation id, so none has set a mark
@@ -190,16 +188,18 @@ class Coordinator:
                 raise judged
         raise unavailable("The transaction took too long; try again")
 
-    def _prepare(self, part: Part[TransactionAction], attempt: bytes, number: int) -> Call:
-        operation = storage_pb2.Prepare(
-            actions=[member.action for member in part.members],
-            transaction=self._identity.transaction,
-            payload=self._identity.payload,
-            attempt=attempt,
-            started_ms=self._now_ms(),
-            single_round_id=self._context.operation_id(),
-        )
-        return self._call(part, operation, _operation_id(attempt, number))
+    def _prepares(self, parts: Sequence[Part[TransactionAction]], attempt: bytes) -> list[Call]:
+        identity, now_ms, single_round_id = self._identity, self._now_ms(), self._context.operation_id()
+        calls = []
+        for number, part in enumerate(parts):
+            prepare = storage_pb2.Prepare()
+            prepare.transaction, prepare.payload, prepare.attempt = identity.transaction, identity.payload, attempt
+            prepare.started_ms, prepare.single_round_id = now_ms, single_round_id
+            for member in part.members:
+                prepare.keys.append(member.row)
+                prepare.actions.add().CopyFrom(member.action)
+            calls.append(self._call(part, prepare, _operation_id(attempt, number)))
+        return calls
 
     def _may_decide(self) -> bool:
         return self._context.clock.boottime() - self._began < DECIDE_SECONDS_MAX
@@ -276,12 +276,10 @@ class Coordinator:
     async def _ledger(self) -> Table:
         """The ledger's table; auto-admin makes it when the first transaction needs it."""
         catalog = self._context.catalog
-        for look_again in (catalog.refresh, None):
-            if (table := catalog.topology.internal_table(ledger.PURPOSE)) is not None:
-                return table
-            if look_again is not None:
-                await look_again()
-        return await catalog.create_table(ledger.ledger_table(self._context.clock.wall()))
+        if (table := catalog.topology.internal_table(ledger.PURPOSE)) is None:
+            await catalog.refresh()
+            table = catalog.topology.internal_table(ledger.PURPOSE)
+        return table or await catalog.create_table(ledger.ledger_table(self._context.clock.wall()))
 
     async def _ledger_if_available(self) -> Table | None:
         """None while no ledger exists and no auto-admin can create it: one partition can do without."""

@@ -48,7 +48,7 @@ class Placed(Protocol):
 
 
 class TransactionAction(msgspec.Struct, frozen=True):
-    """An action of TransactWriteItems. `key` are the item's key attributes."""
+    """An action of TransactWriteItems. `key` has at least the item's key attributes."""
 
     index: int
     table: Table
@@ -87,10 +87,22 @@ class Part(msgspec.Struct, Generic[M], frozen=True):
 
 
 class Done(msgspec.Struct, frozen=True):
-    """All actions succeeded or are prepared. Holds their results in order."""
+    """All actions succeeded or are prepared. `sizes` has the larger of each item's old and new size."""
 
-    writes: tuple[storage_pb2.WriteReply, ...]
     sizes: tuple[int, ...]
+    replies: Sequence[tuple[Part[TransactionAction], storage_pb2.TransactReply]]
+
+    @property
+    def writes(self) -> list[storage_pb2.WriteReply]:
+        """The result of each action, in order. Few responses need them."""
+        writes: dict[int, storage_pb2.WriteReply] = {}
+        for part, reply in self.replies:
+            of_part = [each.write for each in reply.results] or [
+                storage_pb2.WriteReply(old_size=old, new_size=new)
+                for old, new in zip(reply.old_sizes, reply.new_sizes, strict=True)
+            ]
+            writes.update(zip([member.index for member in part.members], of_part, strict=True))
+        return [writes[index] for index in range(len(writes))]
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,11 +141,29 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
     """Combine the parts' replies into one outcome. After an error other than `TransactionCanceledException`, a part may
     or may not have been executed.
     """
-    if (earlier := _earlier(results)) is not None:
-        return earlier
-    writes: dict[int, storage_pb2.WriteReply] = {}
+    return _all_done(parts, results) or _earlier(results) or _error(parts, results)
+
+
+def _all_done(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb2.Reply | ApiError]) -> Done | None:
+    sizes, replies = {}, []
+    for part, result in zip(parts, results, strict=True):
+        if isinstance(result, ApiError):
+            return None
+        reply = result.transact
+        if old_sizes := reply.old_sizes[:]:  # from a group
+            of_part = list(map(max, old_sizes, reply.new_sizes[:]))
+        elif sum([each.HasField("write") for each in reply.results[:]]) == len(part.members):
+            of_part = reply.sizes[:]
+        else:
+            return None
+        replies.append((part, reply))
+        for at, member in enumerate(part.members):
+            sizes[member.index] = of_part[at]
+    return Done(tuple([sizes[index] for index in range(len(sizes))]), replies)
+
+
+def _error(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb2.Reply | ApiError]) -> ApiError:
     failures: dict[int, storage_pb2.Failure] = {}
-    sizes: dict[int, int] = {}
     errors = []
     count = sum(len(part.members) for part in parts)
     for part, result in zip(parts, results, strict=True):
@@ -141,25 +171,16 @@ def judge(parts: Sequence[Part[TransactionAction]], results: Sequence[storage_pb
             if count == 1:
                 return throttled
             failures.update((member.index, throttle_failure(throttled)) for member in part.members)
-            continue
-        if not isinstance(result, ApiError) and result.HasField("failure"):
-            # An earlier try executed it, and its result is no longer stored.
-            result = ApiError(result.failure.type, result.failure.message, status=500)
-        if isinstance(result, ApiError):
+        elif isinstance(result, ApiError):
             errors.append(result)
-            continue
-        reply = result.transact
-        for position, (member, each) in enumerate(zip(part.members, reply.results[:], strict=True)):
-            if each.HasField("failure"):
-                failures[member.index] = each.failure
-            else:
-                writes[member.index] = each.write
-                sizes[member.index] = reply.sizes[position]
+        elif result.HasField("failure"):  # an earlier try executed it, and its result is no longer stored
+            errors.append(ApiError(result.failure.type, result.failure.message, status=500))
+        elif result.transact.results:
+            of_members = zip(part.members, result.transact.results, strict=True)
+            failures.update((member.index, each.failure) for member, each in of_members if each.HasField("failure"))
     if failures:
         return _canceled(count, failures)
-    if errors:
-        return next((error for error in errors if isinstance(error, StalePlanError)), errors[0])
-    return Done(tuple([writes[index] for index in range(count)]), tuple([sizes[index] for index in range(count)]))
+    return next((error for error in errors if isinstance(error, StalePlanError)), errors[0])
 
 
 def single_round_outcome(

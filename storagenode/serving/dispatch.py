@@ -85,7 +85,7 @@ class Dispatcher:
                     return queued if isinstance(queued, bool) else self._separately(hosted, request, responder)
                 self._reads.read(hosted, kind, request, responder)
             except (CorruptItem, StoreBroken) as error:
-                if request.writes.operation_ids:  # only the write that hits the damage reports it
+                if request.count or request.writes.operation_ids:  # only the write that hits the damage reports it
                     return self._separately(hosted, request, responder)
                 found_damaged(hosted, error, responder)
         return False
@@ -102,4 +102,4 @@ def refuse_stranger(batch: storage_pb2.RequestBatch, connection: RouterConnectio
 
 
 def _requests(batch: storage_pb2.RequestBatch) -> Iterable[storage_pb2.Request]:
-    return chain(batch.requests, *map(requests_of, batch.groups)) if batch.groups else batch.requests
+    return chain(batch.requests, *map(requests_of, batch.groups)) if batch.groups else batch.requests[:]

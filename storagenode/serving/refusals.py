@@ -27,7 +27,7 @@ def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.
     if schema is None:
         return hosted.not_serving()
     # A prepared transaction finishes under any schema, because it was validated at prepare.
-    if request.schema_version != schema.schema_version and not request.HasField("finish"):
+    if request.schema_version != schema.schema_version and request.WhichOneof("operation") not in {"finish", "commits"}:
         return hosted.refusal(Refusal.SCHEMA_CHANGED, schema.schema_version)
     return None
 

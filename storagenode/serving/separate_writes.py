@@ -1,4 +1,4 @@
-"""Handles the writes of a `Writes` message one by one, when some are retries, too large, damaged or not admitted."""
+"""Handles the members of a group or batch one by one, when they cannot share a log entry."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _Outcome: TypeAlias = WriteResult | common_pb2.Refusal
 
 
 class SeparateWrites:
-    """One request whose writes have their own operation ids.
+    """A group, or a batch whose writes have their own operation ids.
 
     Each write of a group gets its own reply. A batch gets one reply with all results, or the first refusal.
     """

@@ -8,7 +8,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.replication.membership import Membership
 
-SHRINKING = ("delete", "finish")
+SHRINKING = ("delete", "finish", "commits")
 
 
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:

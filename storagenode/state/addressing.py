@@ -24,6 +24,8 @@ _KEYS: Final[dict[str, Callable[[storage_pb2.Request], Sequence[bytes]]]] = {
     "transact": lambda request: _action_keys(request.transact.actions),
     "prepare": lambda request: _action_keys(request.prepare.actions[:]),
     "finish": lambda request: request.finish.keys[:],
+    "prepares": lambda request: [key for each in request.prepares.prepares[:] for key in each.keys[:]],
+    "commits": lambda request: [key for each in request.commits.commits[:] for key in each.keys[:]],
     "transact_get": lambda request: [get.key for get in request.transact_get.gets],
     "index_write": lambda request: [row.key for row in request.index_write.rows],
     "regional_write": lambda request: [row.key for row in request.regional_write.rows],

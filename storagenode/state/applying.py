@@ -32,7 +32,8 @@ from trizone.storagenode.state.regional_commands import (
     TombstonesCommand,
 )
 from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
-from trizone.storagenode.state.transaction_marks import Mark, Marks, MarkUpdates
+from trizone.storagenode.state.transaction_group_commands import CommitsCommand, PreparesCommand
+from trizone.storagenode.state.transaction_marks import Mark, Marks, MarkUpdates, marks_of
 from trizone.storagenode.state.transaction_tokens import TokenUpdates
 from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
@@ -107,8 +108,7 @@ class WriteBatchBuilder:
                 for key, stored, old_size in command.rows:
                     self._write(key, stored, old_size, position)
                 self._tokens.add(command, position)
-                self.ids += command.operation_ids
-                self._positions += [position] * len(command.operation_ids)
+                self._add_ids(command.operation_ids, position)
                 return command.shared_id
             case commands.SchemaCommand():
                 first = self.schema is None and self._store.meta(SCHEMA) is None
@@ -119,13 +119,9 @@ class WriteBatchBuilder:
                 self._is_global = is_global(self.schema)
                 self.batch.meta[SCHEMA] = command.definition
                 return 0
-            case FinishCommand():
-                self._finish(command, position)
-                return 0
-            case PrepareCommand():
-                self._stamp = max(self._stamp, command.stamp)
-                self.marks.prepare(command)
-                return command.operation_id
+            case PreparesCommand() | CommitsCommand() | PrepareCommand() | FinishCommand():
+                self._add_transaction_command(command, position)
+                return command.operation_id if isinstance(command, PrepareCommand) else 0
             case IndexWriteCommand() | ReadCommand() | TouchCommand():
                 self._add_index_command(command, position)
                 return 0
@@ -143,6 +139,26 @@ class WriteBatchBuilder:
             case RegionalCommand() | TombstonesCommand() | ClockCommand() | CutOffCommand():
                 self._add_region_command(command, position)
                 return 0
+
+    def _add_ids(self, operation_ids: list[int], position: int) -> None:
+        self.ids += operation_ids
+        self._positions += [position] * len(operation_ids)
+
+    def _add_transaction_command(
+        self, command: PreparesCommand | CommitsCommand | PrepareCommand | FinishCommand, position: int
+    ) -> None:
+        self._stamp = max(self._stamp, command.stamp)
+        match command:
+            case PreparesCommand():
+                self.marks.prepare(command.marks)
+                self._add_ids(command.operation_ids, position)
+            case CommitsCommand():
+                self._finish(command.attempts, command.stamp, position, commit=True)
+            case PrepareCommand():
+                self.marks.prepare(marks_of(command))
+            case FinishCommand():
+                attempts = dict.fromkeys(command.keys, command.attempt)
+                self._finish(attempts, command.stamp, position, commit=command.commit)
 
     def _add_region_command(
         self, command: RegionalCommand | TombstonesCommand | ClockCommand | CutOffCommand, position: int
@@ -235,11 +251,10 @@ class WriteBatchBuilder:
             self.last_delete = position
             self.batch.meta[LAST_DELETE] = _POSITION.pack(position)
 
-    def _finish(self, command: FinishCommand, position: int) -> None:
-        self._stamp = max(self._stamp, command.stamp)
-        for key, mark in self.marks.finish(command):
-            if command.commit and mark.on_commit is not OnCommit.NOTHING:
-                self._write(key, committed(key, mark, command.stamp, position), mark.old_size, position)
+    def _finish(self, attempts: dict[bytes, bytes], stamp: int, position: int, *, commit: bool) -> None:
+        for key, mark in self.marks.finish(attempts):
+            if commit and mark.on_commit is not OnCommit.NOTHING:
+                self._write(key, committed(key, mark, stamp, position), mark.old_size, position)
 
     def finish(self) -> WriteBatch:
         """The whole batch."""

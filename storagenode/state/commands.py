@@ -8,6 +8,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 
 * WRITES, GROUP, TRANSACT: see `writes_command`.
 * PREPARE, COMMIT, CANCEL: see `transaction_commands`.
+* PREPARES, COMMITS: see `transaction_group_commands`.
 * INDEX_WRITE, READ, TOUCH: see `index_commands`.
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
@@ -28,6 +29,7 @@ from trizone.storagenode.state import expiry, lineage, stream_shards, writes_com
 from trizone.storagenode.state import index_commands as indexes
 from trizone.storagenode.state import regional_commands as regional
 from trizone.storagenode.state import transaction_commands as transactions
+from trizone.storagenode.state import transaction_group_commands as groups
 
 FORMAT_VERSION = 1
 WRITE, SCHEMA = 1, 2
@@ -63,6 +65,8 @@ Command: TypeAlias = (
     | SchemaCommand
     | transactions.PrepareCommand
     | transactions.FinishCommand
+    | groups.PreparesCommand
+    | groups.CommitsCommand
     | indexes.IndexWriteCommand
     | indexes.ReadCommand
     | indexes.TouchCommand
@@ -94,6 +98,8 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, transactions.PREPARE)): transactions.decode_prepare,
     bytes((FORMAT_VERSION, transactions.COMMIT)): transactions.decode_finish,
     bytes((FORMAT_VERSION, transactions.CANCEL)): transactions.decode_finish,
+    bytes((FORMAT_VERSION, groups.PREPARES)): groups.decode_prepares,
+    bytes((FORMAT_VERSION, groups.COMMITS)): groups.decode_commits,
     bytes((FORMAT_VERSION, indexes.INDEX_WRITE)): indexes.decode_index_write,
     bytes((FORMAT_VERSION, indexes.READ)): indexes.decode_read,
     bytes((FORMAT_VERSION, indexes.TOUCH)): indexes.decode_touch,

@@ -10,6 +10,7 @@ from trizone.storagenode.state.decisions import Answer, Repeat, Result
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.operation_ids import OperationIds
 from trizone.storagenode.state.transaction_commands import PrepareCommand
+from trizone.storagenode.state.transaction_group_commands import PreparesCommand
 from trizone.storagenode.state.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage.store import Store
@@ -20,7 +21,7 @@ class Deduplication:
 
     def __init__(self, store: Store, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
         """A new child copies its `parent`: reading millions of ids from the store would take seconds."""
-        self.in_flight: InFlight[int, Result | WritesCommand] = in_flight.new_map()
+        self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()
         self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
         self.applied: OperationIds = OperationIds() if parent is None else parent.applied.copy()
         if parent is None:
@@ -45,9 +46,10 @@ class Deduplication:
         if operation_id:
             self.in_flight[operation_id] = (position, reply)
 
-    def proposed_all(self, command: WritesCommand, position: int) -> None:
+    def proposed_all(
+        self, operation_ids: Sequence[int], command: WritesCommand | PreparesCommand, position: int
+    ) -> None:
         """Record the operations of an entry in flight. Their replies are built only if a retry arrives."""
-        operation_ids = [command.shared_id] if command.shared_id else command.operation_ids
         self.in_flight.update(dict.fromkeys(operation_ids, (position, command)))
 
     def answered_each(self, operation_ids: Sequence[int], reply: storage_pb2.TransactReply, resting_on: int) -> None:
@@ -60,6 +62,8 @@ def reply_from(command: Command, operation_id: int) -> Result | storage_pb2.Fail
     """Reconstruct an operation's reply from its logged command."""
     if isinstance(command, WriteCommand):
         return storage_pb2.WriteReply.FromString(command.reply)
+    if isinstance(command, PreparesCommand):
+        return command.reply_to(operation_id)
     assert isinstance(command, PrepareCommand | WritesCommand), "an operation id stands for a write"
     reply = storage_pb2.TransactReply.FromString(command.reply)
     if isinstance(command, WritesCommand) and command.operation_ids:

@@ -19,8 +19,10 @@ from trizone.storagenode.state.write_results import (
     costs_of,
     count_failures,
     reply_of_all,
+    reply_of_sizes,
     resting_on_all,
     result_of,
+    transaction_units,
 )
 from trizone.storagenode.state.writes import Changed, OldItem, Outcome, Unchanged, decide_action
 from trizone.storagenode.state.writes_command import WritesCommand, encode_writes
@@ -63,12 +65,9 @@ class MultiWrites:
         if outcomes is None:
             return Separately()
         members, meter = zip(keys, found, outcomes, strict=True), UNMETERED if writes.unmetered else items.meter
-        staged: _Staged | None
+        staged: _Staged | Answer | None
         if atomic:
-            decided = list(self._results(members))
-            if (refused := admit_transaction(meter, decided)) is not None:
-                return refused
-            staged = self._stage(decided, UNMETERED, stamp, position)
+            staged = self._stage_transaction(keys, found, outcomes, meter, stamp, position)
         elif self._sizes_suffice(keys, outcomes[len(writes.sizes) :]):
             staged = self._stage_plain(keys, found, outcomes, meter, stamp, position, separable=bool(operation_ids))
         elif meter.throttles and operation_ids:
@@ -77,15 +76,21 @@ class MultiWrites:
             staged = self._stage(self._results(members), meter, stamp, position)
         if staged is None:  # near a limit, each write needs its own admission
             return Separately()
+        if isinstance(staged, Answer):
+            return staged
         rows, reply, resting_on = staged
         if not rows and not atomic:
             self._deduplication.answered_each(operation_ids, reply, resting_on)
             return Answer(reply, resting_on)
         command = WritesCommand(stamp, rows, reply.SerializeToString(), operation_ids, shared_id)
         if atomic:
-            command.transaction, command.payload, command.sizes = writes.transaction, writes.payload, tuple(reply.sizes)
+            command.transaction, command.payload, command.sizes = (
+                writes.transaction,
+                writes.payload,
+                tuple(reply.sizes[:]),
+            )
             self._tokens.add(command.transaction, TokenRow(command.payload, stamp, command.sizes), position)
-        self._deduplication.proposed_all(command, position)
+        self._deduplication.proposed_all([shared_id] if shared_id else operation_ids, command, position)
         return Propose(encode(command), reply)
 
     def _outcomes(
@@ -116,6 +121,27 @@ class MultiWrites:
     def _results(self, members: _Members) -> Iterable[WriteDecision]:
         """Evaluated lazily, so that each write sees the item collection after those staged before it."""
         return (result_of(self._items, key, old, outcome, since) for key, (old, since), outcome in members)
+
+    def _stage_transaction(
+        self,
+        keys: list[bytes],
+        found: list[tuple[OldItem, int]],
+        outcomes: list[Outcome],
+        meter: WriteMeter,
+        stamp: int,
+        position: int,
+    ) -> _Staged | Answer:
+        """Put all changes in flight, or return the answer if one fails or the transaction is throttled."""
+        if self._sizes_suffice(keys, outcomes):
+            old_sizes, new_sizes = _sizes(found, outcomes)
+            if meter.charge_plain(keys, transaction_units(old_sizes, new_sizes), if_covered=True):
+                return (
+                    self._put_rows(keys, outcomes, old_sizes, stamp, position),
+                    reply_of_sizes(old_sizes, new_sizes),
+                    0,
+                )
+        decided = list(self._results(zip(keys, found, outcomes, strict=True)))
+        return admit_transaction(meter, decided) or self._stage(decided, UNMETERED, stamp, position)
 
     def _stage_if_covered(self, members: _Members, meter: WriteMeter, stamp: int, position: int) -> _Staged | None:
         decided = list(self._results(members))
@@ -149,15 +175,24 @@ class MultiWrites:
         separable: bool,
     ) -> _Staged | None:
         """Like `_stage_if_covered`, without the cost of a result message for each write."""
-        old_sizes = [old.size for old, _ in found]
-        new_sizes = [each.size if isinstance(each, Changed) else 0 for each in outcomes]  # else a needless delete
+        old_sizes, new_sizes = _sizes(found, outcomes)
         if not meter.charge_plain(keys, list(map(write_units, old_sizes, new_sizes)), if_covered=separable):
             return None
+        rows = self._put_rows(keys, outcomes, old_sizes, stamp, position)
+        resting_on = 0 if rows else max(since for _, since in found)
+        return rows, storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=new_sizes), resting_on
+
+    def _put_rows(
+        self, keys: list[bytes], outcomes: list[Outcome], old_sizes: list[int], stamp: int, position: int
+    ) -> list[tuple[bytes, bytes, int]]:
         put_in_flight = self._items.put_in_flight
-        rows = [
+        return [
             (key, put_in_flight(key, outcome, 0, stamp, position), old_size)
             for key, outcome, old_size in zip(keys, outcomes, old_sizes, strict=True)
             if isinstance(outcome, Changed)
         ]
-        resting_on = 0 if rows else max(since for _, since in found)
-        return rows, storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=new_sizes), resting_on
+
+
+def _sizes(found: list[tuple[OldItem, int]], outcomes: list[Outcome]) -> tuple[list[int], list[int]]:
+    """The items' sizes before and after. An outcome other than `Changed` is the delete of a missing item."""
+    return [old.size for old, _ in found], [each.size if isinstance(each, Changed) else 0 for each in outcomes]

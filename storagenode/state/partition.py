@@ -22,7 +22,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.state import commands
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
 from trizone.storagenode.state.change_readers import load_readers
-from trizone.storagenode.state.decisions import Answer, Decision, Propose, Repeat, failure
+from trizone.storagenode.state.decisions import Answer, Decision, Propose, Repeat, Result, failure
 from trizone.storagenode.state.deduplication import Deduplication, reply_from
 from trizone.storagenode.state.expiry import load_expiry
 from trizone.storagenode.state.index_rows import IndexRows
@@ -39,6 +39,7 @@ from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import StaleReads
+from trizone.storagenode.state.transaction_groups import TransactionGroups
 from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.transactions import Transactions
 from trizone.storagenode.state.write_results import unwritten_cost
@@ -50,7 +51,7 @@ from trizone.storagenode.state.writes import (
     decide_put,
     decide_update,
 )
-from trizone.storagenode.state.writes_command import WritesCommand, encode_transact
+from trizone.storagenode.state.writes_command import encode_transact
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, WriteBatch
 
@@ -77,6 +78,7 @@ class PartitionMachine:
         self.deduplication: Deduplication = known
         self._transactions = Transactions(store, items, known.proposed)
         self._multi_writes = MultiWrites(items, self._transactions.tokens, known)
+        self._groups = TransactionGroups(items, self._transactions, known)
         self._last_delete = last_delete(store)
         schema = store.meta(SCHEMA)
         self._applied_schema = None if schema is None else decode_table(schema)
@@ -118,11 +120,19 @@ class PartitionMachine:
         kind = request.WhichOneof("operation")
         if kind == "writes" and request.writes.operation_ids:
             return self._multi_writes.decide(request.writes, 0, wall_ms, position)
+        if kind == "prepares":
+            return self._groups.prepare(request.prepares, wall_ms, position)
+        if kind == "commits":
+            return self._groups.commit(request.commits, wall_ms, position)
         if kind == "finish":  # not deduplicated: its effect depends on earlier entries, so a repeat may matter
             return self._transactions.decide(request, wall_ms, position)
+        return self._decide_once(request, kind, wall_ms, position)
+
+    def _decide_once(self, request: storage_pb2.Request, kind: str, wall_ms: int, position: int) -> Decision:
+        """Evaluate a request with one operation id, unless it is a retry."""
         if joined := self.deduplication.in_flight.get(request.operation_id):
             position_of_first, first = joined
-            reply = reply_from(first, request.operation_id) if isinstance(first, WritesCommand) else first
+            reply = first if isinstance(first, Result) else reply_from(first, request.operation_id)
             return Answer(reply, position_of_first)
         if (applied_at := self.deduplication.applied.find(request.operation_id)) is not None:
             return Repeat(applied_at)

@@ -7,25 +7,25 @@ are few, in memory. The leader also sees the changes made by entries in flight.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import TypeAlias
 
 import msgspec
 
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
-from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
+from trizone.storagenode.state.transaction_commands import OnCommit, PrepareCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 
 _ROW = struct.Struct("<16s16sQBII")
 
 
-class Mark(msgspec.Struct, frozen=True):
+class Mark(msgspec.Struct, frozen=True, array_like=True):
     """The lock that one transaction attempt holds on an item.
 
     `transaction` is the key of the row in the ledger, `stamp` the partition's clock at the prepare; the rest as in
-    `transaction_commands.MarkedItem`.
+    `transaction_commands.MarkedItem`. PREPARES entries store the fields in this order.
     """
 
     transaction: bytes
@@ -110,16 +110,16 @@ class MarkUpdates:
         self._before = marks.applied
         self._rows = batch.rows
 
-    def prepare(self, command: PrepareCommand) -> None:
-        """Set the marks of a PREPARE."""
-        self.changes.update(marks_of(command))
+    def prepare(self, marks: Mapping[bytes, Mark]) -> None:
+        """Set these marks."""
+        self.changes.update(marks)
 
-    def finish(self, command: FinishCommand) -> Iterator[tuple[bytes, Mark]]:
-        """Remove the marks of a COMMIT or CANCEL, and return each with its row key."""
-        for key in command.keys:
+    def finish(self, attempts: Mapping[bytes, bytes]) -> Iterator[tuple[bytes, Mark]]:
+        """Remove the marks that these attempts hold on these row keys, and return each with its key."""
+        for key, attempt in attempts.items():
             mark = self.changes[key] if key in self.changes else self._before.get(key)
             assert mark is not None, "an entry ends a mark that is not there"
-            assert mark.attempt == command.attempt, "an entry ends another attempt's mark"
+            assert mark.attempt == attempt, "an entry ends another attempt's mark"
             self.changes[key] = None
             yield key, mark
 

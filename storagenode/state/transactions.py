@@ -6,7 +6,7 @@ a request succeed in one entry, or none does and the reply gives each action's r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from trizone.cluster.requests.writes import action_key
@@ -32,6 +32,8 @@ from trizone.storagenode.state.write_results import (
 )
 from trizone.storagenode.state.writes import (
     Changed,
+    OldItem,
+    Outcome,
     decide_action,
 )
 from trizone.storagenode.storage.store import Store
@@ -82,7 +84,7 @@ class Transactions:
         if (refused := admit_transaction(self._items.meter, decided)) is not None:
             return refused
         reply = reply_of_all(decided)
-        items = tuple(map(_marked, decided))
+        items = tuple([MarkedItem(each.key, *pending_write(each.old, each.outcome)) for each in decided])
         command = PrepareCommand(
             request.operation_id, stamp, prepare.transaction, prepare.attempt, items, reply.SerializeToString()
         )
@@ -92,27 +94,37 @@ class Transactions:
         return Propose(encode_prepare(command), reply)
 
     def _finish(self, finish: storage_pb2.Finish, wall_ms: int, position: int) -> Decision:
-        held: list[tuple[bytes, Mark]] = []
-        resting_on = 0
-        for key in finish.keys[:]:
-            mark, since = self.marks.current(key)
-            if mark is not None and mark.attempt == finish.attempt:
-                held.append((key, mark))
-            else:
-                resting_on = max(resting_on, since)
+        held, resting_on = self.held_by([finish])
         reply = storage_pb2.TransactReply()
         if not held:
             return Answer(reply, resting_on)
         stamp = self._items.next_stamp(wall_ms)
-        for key, mark in held:
-            self.marks.change(key, None, position)
-            if finish.commit and mark.on_commit is not OnCommit.NOTHING:
-                self._commit(key, mark, stamp, position)
-        return Propose(encode_finish(finish.commit, stamp, finish.attempt, [key for key, _ in held]), reply)
+        self.release(held, stamp, position, commit=finish.commit)
+        return Propose(encode_finish(finish.commit, stamp, finish.attempt, list(held)), reply)
 
-    def _commit(self, key: bytes, mark: Mark, stamp: int, position: int) -> None:
-        changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
-        self._items.put_in_flight(key, changed, self._items.growth(key, changed), stamp, position)
+    def held_by(self, finishes: Iterable[storage_pb2.Finish]) -> tuple[dict[bytes, Mark], int]:
+        """The marks that these attempts still hold, and the last position in flight that changes their other marks."""
+        held, resting_on = {}, 0
+        for finish in finishes:
+            for key in finish.keys[:]:
+                mark, since = self.marks.current(key)
+                if mark is not None and mark.attempt == finish.attempt:
+                    held[key] = mark
+                else:
+                    resting_on = max(resting_on, since)
+        return held, resting_on
+
+    def release(self, held: Mapping[bytes, Mark], stamp: int, position: int, *, commit: bool) -> None:
+        """Put the removal of these marks in flight, and with `commit` their writes. CorruptItem changes nothing."""
+        items, writes = self._items, []
+        for key, mark in held.items():
+            if commit and mark.on_commit is not OnCommit.NOTHING:
+                changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
+                writes.append((key, changed, items.growth(key, changed)))
+        for key in held:
+            self.marks.change(key, None, position)
+        for key, changed, growth in writes:
+            items.put_in_flight(key, changed, growth, stamp, position)
 
     def _other_attempt(self, transaction: bytes, decided: Sequence[WriteDecision]) -> Answer | None:
         """The reply when another attempt at the same transaction is in progress."""
@@ -128,11 +140,10 @@ class Transactions:
         return result_of(self._items, key, old, decide_action(action, old, self._items.schema), resting_on)
 
 
-def _marked(decided: WriteDecision) -> MarkedItem:
-    """The item's pending write."""
-    outcome, old_size = decided.outcome, decided.old.size
+def pending_write(old: OldItem, outcome: Outcome) -> tuple[OnCommit, int, int, bytes]:
+    """What a mark holds: the action at commit, the item's size before and after, and its new body."""
     if not isinstance(outcome, Changed):
-        return MarkedItem(decided.key, OnCommit.NOTHING, old_size, old_size, b"")
+        return OnCommit.NOTHING, old.size, old.size, b""
     if outcome.body is None:
-        return MarkedItem(decided.key, OnCommit.DELETE, old_size, 0, b"")
-    return MarkedItem(decided.key, OnCommit.PUT, old_size, outcome.size, outcome.body)
+        return OnCommit.DELETE, old.size, 0, b""
+    return OnCommit.PUT, old.size, outcome.size, outcome.body

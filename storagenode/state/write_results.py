@@ -66,6 +66,21 @@ def reply_of_all(decided: Sequence[WriteDecision]) -> storage_pb2.TransactReply:
     return reply
 
 
+def reply_of_sizes(old_sizes: Sequence[int], new_sizes: Sequence[int]) -> storage_pb2.TransactReply:
+    """`reply_of_all` for successful writes in a table without indexes."""
+    reply = storage_pb2.TransactReply(sizes=map(max, old_sizes, new_sizes))
+    add = reply.results.add
+    for old_size, new_size in zip(old_sizes, new_sizes, strict=True):
+        write = add().write
+        write.old_size, write.new_size = old_size, new_size
+    return reply
+
+
+def transaction_units(old_sizes: Sequence[int], new_sizes: Sequence[int]) -> list[float]:
+    """The cost of each write of a transaction, for both phases, in a table without indexes."""
+    return [2 * units for units in map(write_units, old_sizes, new_sizes)]
+
+
 def any_failed(decided: Sequence[WriteDecision]) -> bool:
     """Whether a write fails."""
     return Refused in [type(each.outcome) for each in decided]

@@ -65,8 +65,7 @@ Outcome: TypeAlias = Changed | Unchanged | Refused
 
 def decide_put(put: storage_pb2.Put, old: OldItem) -> Outcome:
     """PutItem: the whole item is replaced."""
-    refused = _check(put.condition, old)
-    if refused is not None:
+    if put.HasField("condition") and (refused := _check(put.condition, old)) is not None:
         return refused
     return Changed(put.item, put.size, old.body if put.return_old else b"")
 

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Coroutine
 from contextlib import closing
 from dataclasses import dataclass
+from hashlib import blake2b
 from itertools import islice
 from typing import Any
 
@@ -180,7 +181,7 @@ class Settling:
         try:
             if row.attempt:
                 await finish(self._requests, row.attempt, row.items, commit=True)
-            await self._requests.call(ledger_call(self._ledger(), ledger.forget(row)))
+            await self._requests.call(ledger_call(self._ledger(), ledger.forget(row), _deletion_id(row)))
         except ApiError as error:
             _log.debug("an expired row of the ledger stays for now: %s", error)
             return False
@@ -193,3 +194,9 @@ class Settling:
 
     def _now_ms(self) -> int:
         return int(self._clock.wall() * 1000)
+
+
+def _deletion_id(row: Row) -> int:
+    """The operation id for deleting this version of a row. With one, the deletes of a slice share log entries."""
+    version = b"%b %d %d" % (row.transaction, row.at_ms, row.version)
+    return int.from_bytes(blake2b(version, digest_size=8).digest(), "big") or 1

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from tests.unit import partition_samples
 from tests.unit.partition_samples import INDEXED, NOW_MS, TABLE, Leader, item, key
-from tests.unit.transaction_samples import MISSING, batch, finish, prepare, put, transact
+from tests.unit.transaction_samples import MISSING, batch, finish, prepare, put, together, transact
 from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -47,6 +47,22 @@ def test_a_page_costs_its_bytes_and_fetched_items_unless_the_service_reads_it():
     meter.charge_page(storage_pb2.Query(), reply)
     meter.charge_page(storage_pb2.Query(unmetered=True), reply)
     assert (meter.usage.reads.consumed, meter.usage.returned_items) == (2.5, 7)
+
+
+def test_every_form_of_a_transaction_costs_twice_its_writes():
+    leader = Metered(throttling="off")
+    first, second, third = (prepare(put(item("a", n, v=LARGE)), operation_id=n, attempt=str(n)) for n in (1, 2, 3))
+    for request, units in (first, 20), (together(second, third), 60), (transact(put(item("b", 1)), operation_id=4), 62):
+        leader.decide(request)
+        assert leader.units == units
+
+
+def test_prepares_beyond_the_capacity_are_admitted_one_by_one():
+    leader = Metered()
+    first, second = (prepare(put(item("a", n, v=LARGE)), operation_id=n, attempt=str(n)) for n in (1, 2))
+    assert (leader.decide(together(first, second)), leader.units) == (Separately(), 0)
+    leader.decide(first)
+    assert leader.decide(second).throttled
 
 
 def test_a_transaction_doubles_the_tables_units_but_not_those_of_local_indexes():

@@ -156,6 +156,15 @@ async def test_many_writes_leave_in_halves(make: Make) -> None:
     assert len(world.results) == 164
 
 
+async def test_a_full_message_of_writes_does_not_wait_for_those_in_flight(make: Make) -> None:
+    world = make(n1=silent)
+    for count in 1, 5, 59:
+        for _ in range(count):
+            world.put()
+        await settle()
+    assert [len(batch.requests) for batch in world.nodes[1].batches] == [1, 64]
+
+
 async def test_reads_and_other_nodes_do_not_wait_for_writes(make: Make) -> None:
     def answer(request: storage_pb2.Request) -> storage_pb2.Reply | None:
         return storage_pb2.Reply(item=storage_pb2.ItemReply()) if request.HasField("get") else None

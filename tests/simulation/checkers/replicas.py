@@ -24,6 +24,8 @@ from trizone.storagenode.state.transaction_commands import (
     OnCommit,
     PrepareCommand,
 )
+from trizone.storagenode.state.transaction_group_commands import CommitsCommand, PreparesCommand
+from trizone.storagenode.state.transaction_marks import Mark
 from trizone.storagenode.state.writes_command import WritesCommand
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
@@ -265,7 +267,7 @@ def _kept_entries(cluster: SimulatedCluster, hosted: HostedReplica) -> tuple[Ent
 
 def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
     """What the log says of items, those of transactions included: row key, stored bytes or a tombstone, position."""
-    marks: dict[bytes, MarkedItem] = {}
+    marks: dict[bytes, MarkedItem | Mark] = {}
     for entry in entries:
         if entry.kind != NORMAL:
             continue
@@ -278,10 +280,13 @@ def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
                 yield from ((key, stored, entry.position) for key, stored, _ in command.rows)
             case PrepareCommand() as command:
                 marks.update({item.key: item for item in command.items})
-            case FinishCommand() as command:
-                for key in command.keys:
+            case PreparesCommand() as command:
+                marks.update(command.marks)
+            case FinishCommand() | CommitsCommand() as command:
+                grouped = isinstance(command, CommitsCommand)
+                for key in command.attempts if grouped else command.keys:
                     mark = marks.pop(key)
-                    if command.commit and mark.on_commit:
+                    if (grouped or command.commit) and mark.on_commit:
                         flags = codec.TOMBSTONE if mark.on_commit is OnCommit.DELETE else 0
                         header = codec.ItemHeader(flags, 0, mark.size, command.stamp, entry.position)
                         yield key, codec.encode(key, mark.body, header), entry.position

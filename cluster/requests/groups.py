@@ -1,0 +1,201 @@
+"""Combines the concurrent writes, prepares or commits of one partition into one request, and expands its reply.
+
+A group is sent, evaluated, logged and applied as a unit. Each call keeps its own ids, so a node can also answer the
+calls one by one, and a retry may join any other group.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from itertools import accumulate, pairwise
+from typing import Any, Final, Generic, TypeAlias, TypeVar
+
+from trizone.cluster.features import Feature
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.pending import PendingRequest
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.wire import storage_pb2
+
+GROUP_WRITES_MAX: Final = 100
+"""The items of one group. A retry scans the whole group, so groups stay small."""
+
+_Operation = TypeVar("_Operation")
+_Write: TypeAlias = storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
+_Share: TypeAlias = tuple[Sequence[bytes], int]
+"""The row keys and the bytes that a call adds to a group."""
+_ACTIONS: Final = {storage_pb2.Put: "put", storage_pb2.Update: "update", storage_pb2.Delete: "delete"}
+
+
+class CallGroup(ABC, Generic[_Operation]):
+    """Calls of one kind on distinct items, planned with the same view of partition and table."""
+
+    def __init__(self, first: PendingRequest) -> None:
+        self.requests: list[PendingRequest] = []
+        """In the order of their ids, once `fill` has run."""
+        self.keys: set[bytes] = set()
+        self.size = 0
+        self.epoch = first.epoch
+        self.table = first.call.table
+
+    @staticmethod
+    @abstractmethod
+    def share(operation: _Operation, call: Call) -> _Share | None:
+        """What the call adds to a group; None if it must travel alone."""
+
+    @abstractmethod
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Operation]) -> None: ...
+
+    def fill(self, sent: storage_pb2.Request, first_id: int) -> None:
+        """Write the group into a request. It has no deadline, which writes do not use."""
+        operations: list[Any] = [each.call.operation for each in self.requests]
+        self._fill_operation(sent, operations)
+        sent.id = first_id
+        sent.count = len(self.requests)
+        sent.partition = self.requests[0].partition.id
+        sent.table = self.table.id
+        sent.epoch = self.epoch
+        sent.schema_version = self.table.schema_version
+        sent.request_id = " ".join([each.call.request_id for each in self.requests])
+
+
+class _WriteGroup(CallGroup[_Write]):
+    """Writes whose replies hold only sizes."""
+
+    @staticmethod
+    def share(operation: _Write, call: Call) -> _Share | None:
+        if not call.operation_id or call.table.local_indexes or call.table.global_indexes:
+            return None
+        if isinstance(operation, storage_pb2.Update):
+            returns_item = operation.return_values or operation.condition_return_old
+            return None if returns_item else ((operation.key,), len(operation.values))
+        if operation.return_old:
+            return None
+        if isinstance(operation, storage_pb2.Put):
+            if not operation.HasField("condition"):
+                return (operation.key,), operation.size
+        elif not call.table.internal:  # on a full disk, a user's delete must not be refused along with a put
+            return None
+        return None if operation.condition.return_old else ((operation.key,), operation.ByteSize())
+
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Write]) -> None:
+        writes = sent.writes
+        plain, others, keys, other_keys, items, sizes = [], [], [], [], [], []
+        for request, write in zip(self.requests, operations, strict=True):
+            if isinstance(write, storage_pb2.Put) and not write.HasField("condition"):
+                plain.append(request)
+                keys.append(write.key)
+                items.append(write.item)
+                sizes.append(write.size)
+            else:
+                others.append(request)
+                other_keys.append(write.key)
+                getattr(writes.actions.add(), _ACTIONS[type(write)]).CopyFrom(write)
+        self.requests = plain + others
+        writes.keys.extend(keys + other_keys)
+        writes.operation_ids.extend([each.call.operation_id for each in self.requests])
+        if plain:
+            writes.items.extend(items)
+            writes.sizes.extend(sizes)
+
+
+class _PrepareGroup(CallGroup[storage_pb2.Prepare]):
+    """Prepares in a table without indexes, whose replies hold only sizes."""
+
+    @staticmethod
+    def share(operation: storage_pb2.Prepare, call: Call) -> _Share | None:
+        if call.table.local_indexes or call.table.global_indexes:
+            return None
+        return operation.keys[:], operation.ByteSize()
+
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[storage_pb2.Prepare]) -> None:
+        add = sent.prepares.prepares.add
+        for prepare in operations:
+            add().CopyFrom(prepare)  # `extend` would serialize and parse it
+        sent.prepares.operation_ids.extend([each.call.operation_id for each in self.requests])
+
+
+class _CommitGroup(CallGroup[storage_pb2.Finish]):
+    """Commits. Only the leader knows the size of their items."""
+
+    @staticmethod
+    def share(operation: storage_pb2.Finish, call: Call) -> _Share | None:  # noqa: ARG004
+        return (operation.keys[:], 0) if operation.commit else None
+
+    def _fill_operation(self, sent: storage_pb2.Request, operations: list[storage_pb2.Finish]) -> None:
+        add = sent.commits.commits.add
+        for commit in operations:
+            add().CopyFrom(commit)
+
+
+_Kinds: TypeAlias = Mapping[type, type[CallGroup[Any]]]
+_WRITE_KINDS: Final[_Kinds] = dict.fromkeys(_ACTIONS, _WriteGroup)
+_ALL_KINDS: Final[_Kinds] = {**_WRITE_KINDS, storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
+
+
+def grouped(
+    requests: Sequence[PendingRequest], enabled: Callable[[Feature], bool]
+) -> tuple[Sequence[PendingRequest], list[CallGroup[Any]]]:
+    """Split the requests into single ones and the groups that the cluster's feature level allows."""
+    if len(requests) == 1 or not enabled(Feature.MULTI_WRITES):
+        return requests, []
+    kinds = _ALL_KINDS if enabled(Feature.TRANSACTION_GROUPS) else _WRITE_KINDS
+    alone: list[PendingRequest] = []
+    groups: list[CallGroup[Any]] = []
+    newest: dict[tuple[type, int], CallGroup[Any]] = {}  # by kind and partition
+    for request in requests:
+        call = request.call
+        kind = kinds.get(type(call.operation))
+        if kind is not None and (share := kind.share(call.operation, call)) is not None:
+            keys, size = share
+            group = newest.get((kind, request.partition.id))
+            if group is None or group.size + size > GROUP_BYTES_MAX or len(group.keys) + len(keys) > GROUP_WRITES_MAX:
+                group = newest[kind, request.partition.id] = kind(request)
+                groups.append(group)
+            if request.epoch == group.epoch and call.table is group.table and group.keys.isdisjoint(keys):
+                group.requests.append(request)
+                group.keys.update(keys)
+                group.size += size
+                continue
+        alone.append(request)
+    together = [group for group in groups if len(group.requests) > 1]
+    if not together:
+        return requests, []
+    return alone + [group.requests[0] for group in groups if len(group.requests) == 1], together
+
+
+def replies_to_group(reply: storage_pb2.Reply) -> list[storage_pb2.Reply]:
+    """The reply to each call of a group, in order and without its id. Equal replies may be one object."""
+    of_all, node_ms = reply.transact, reply.node_ms
+    if of_all.counts:
+        old, new = of_all.old_sizes[:], of_all.new_sizes[:]
+        ends = pairwise(accumulate(of_all.counts[:], initial=0))
+        return [_prepared(old[start:end], new[start:end]) for start, end in ends]
+    if of_all.old_sizes:
+        sizes = list(zip(of_all.old_sizes[:], of_all.new_sizes[:], strict=True))
+        replies = {pair: _written(*pair, node_ms) for pair in set(sizes)}
+        return [replies[pair] for pair in sizes]
+    if of_all.results:
+        return [
+            storage_pb2.Reply(node_ms=node_ms, failure=result.failure)
+            if result.HasField("failure")
+            else storage_pb2.Reply(node_ms=node_ms, write=result.write)
+            for result in of_all.results
+        ]
+    return [reply] * reply.count  # commits, or the refusal or failure of a whole group
+
+
+def _prepared(old_sizes: list[int], new_sizes: list[int]) -> storage_pb2.Reply:
+    reply = storage_pb2.Reply()
+    sizes = reply.transact
+    sizes.old_sizes.extend(old_sizes)
+    sizes.new_sizes.extend(new_sizes)
+    return reply
+
+
+def _written(old_size: int, new_size: int, node_ms: int) -> storage_pb2.Reply:
+    reply = storage_pb2.Reply()  # setting fields one by one is twice as fast as the constructor
+    reply.node_ms = node_ms
+    write = reply.write
+    write.old_size, write.new_size = old_size, new_size
+    return reply
