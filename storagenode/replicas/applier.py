@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
 
 GATHER_SECONDS: Final = 0.05
+SMALL_PER_PASS: Final = 3
 PASSES_MAX: Final = 10
 """Replicas with few entries take turns, but none waits for more passes than this."""
 BACKLOG: Final = 32
@@ -62,9 +63,8 @@ class Applier:
     def _take_due(self) -> None:
         self._timer = None
         self._passes += 1
-        turns = len(self._gathering) / PASSES_MAX  # spreads many small replicas evenly over the passes
         for rank, (hosted, last_pass) in enumerate(list(self._gathering.items())):
-            if rank < turns or last_pass <= self._passes or not hosted.applying.is_small:
+            if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
                 del self._gathering[hosted]
                 self._waiting[hosted] = None
         self._wanted.set()

@@ -9,7 +9,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.store import Store, StoreBroken
 
-SMALL_ENTRIES, SMALL_BYTES = 512, 512 << 10
+SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
 
 
 class ApplyQueue:

@@ -120,7 +120,7 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
             applier.later(small)
         applier.later(large)
         await asyncio.sleep(0.06)
-        assert (happened.count("small"), happened.count("first")) == (11, 1)
+        assert (happened.count("small"), happened.count("first")) == (3, 1)
         await asyncio.sleep(0.45)
         assert happened.count("small") == 100
         running.cancel()
