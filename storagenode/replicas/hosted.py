@@ -251,6 +251,8 @@ class HostedReplica:
         self.perform(self.replica.loaded(tuple(entry for entry in entries if entry.position <= last_position)))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
+        if self.dropped:  # a flush may end after the drop, which discarded the entries before these
+            return
         self.applying.entries += entries
         if self.replica.role == "leader" and (self._context.short_of_space or self.applying.paused):
             self.applying.flush()  # a long apply would block reads, so finish it before replying
