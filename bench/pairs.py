@@ -51,10 +51,13 @@ def _put_record(made: Requests, dice: random.Random) -> bytes:
 
 WORKLOADS = {
     "get": COMPARISON["get strong"],
+    "get-eventual": COMPARISON["get eventual"],
     "query": COMPARISON["query of 20"],
     "put": COMPARISON["put 1 KB"],
     "put-record": _put_record,
     "update": COMPARISON["update ADD"],
+    "half-writes": COMPARISON["half writes"],
+    "few-writes": COMPARISON["5 % writes"],
     "batch": COMPARISON["batch of 25"],
     "transaction": COMPARISON["transact 2"],
     "index-query": _query_index,
@@ -97,7 +100,8 @@ def _side(source: Path, arguments: str, options: argparse.Namespace) -> Iterator
         yield Side(endpoint.rstrip("/"), pids, options.workloads, options.connections)
 
 
-def _ratios(old_source: Path, options: argparse.Namespace) -> Iterator[tuple[str, float, float]]:
+def _pairs(old_source: Path, options: argparse.Namespace) -> Iterator[tuple[str, float, float, float]]:
+    """For each pair: the workload, the ratio of the rates, and the old and the new CPU seconds a request."""
     for first in range(0, options.pairs, options.restart_after):
         with _side(old_source, options.old, options) as old, _side(ROOT, options.new, options) as new:
             time.sleep(options.rest)
@@ -107,7 +111,7 @@ def _ratios(old_source: Path, options: argparse.Namespace) -> Iterator[tuple[str
                 for pair in range(first, min(first + options.restart_after, options.pairs)):
                     order = (old, new) if pair % 2 else (new, old)
                     found = {side: side.measure(name, options.seconds) for side in order}
-                    yield name, found[new][0] / found[old][0], found[new][1] / found[old][1]
+                    yield name, found[new][0] / found[old][0], found[old][1], found[new][1]
 
 
 def _summary(values: Sequence[float]) -> str:
@@ -134,11 +138,13 @@ def main() -> None:
         parser.error(f"{options.commit} is not a commit of this repository")
     with tempfile.TemporaryDirectory(prefix="trizone-pairs-") as folder:
         subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-        ratios = list(_ratios(Path(folder), options))
-    print(f"{'new / old':12} {'requests a second':24} CPU a request")
+        pairs = list(_pairs(Path(folder), options))
+    print(f"{'new / old':12} {'requests a second':24} {'CPU a request':24} old µs  new µs")
     for name in options.workloads:
-        _, rates, costs = zip(*(each for each in ratios if each[0] == name), strict=True)
-        print(f"{name:12} {_summary(rates):24} {_summary(costs)}")
+        _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)
+        costs = [after / before for before, after in zip(old, new, strict=True)]
+        medians = f"{1e6 * statistics.median(old):6.0f}  {1e6 * statistics.median(new):6.0f}"
+        print(f"{name:12} {_summary(rates):24} {_summary(costs):24} {medians}")
 
 
 if __name__ == "__main__":

@@ -21,7 +21,8 @@ from bench.server import started_cluster
 
 PUTS = 1_000
 STEPS = {
-    "router.http:HttpConnection.data_received": "parse, check and route",
+    "router.http:HttpConnection.data_received": "parse",
+    "router.gateway:Gateway.handle": "check and route",
     "cluster.requests.lane:Lane._messages": "build the request",
     "storagenode.serving.dispatch:Dispatcher.dispatch": "decide and propose",
     "storagenode.replicas.peers:Peers._take_appends": "accept the entry",

@@ -42,6 +42,6 @@ class RequestQueue:
         for request, respond in requests:
             try:
                 self._handle(request, respond)
-            except Exception:  # the gateway answers its own errors, so this one is from writing a response
+            except Exception:  # a response may be partly written, so close the connection
                 _log.exception("a request failed")
                 respond(NO_REPLY)

@@ -165,7 +165,7 @@ def grouped(
 
 
 def replies_to_group(reply: storage_pb2.Reply) -> list[storage_pb2.Reply]:
-    """The reply to each call of a group, in order and without its id. Equal replies may be one object."""
+    """The reply to each call of a group, in order. Equal replies may be one object, so their ids mean nothing."""
     of_all, node_ms = reply.transact, reply.node_ms
     if of_all.counts:
         old, new = of_all.old_sizes[:], of_all.new_sizes[:]

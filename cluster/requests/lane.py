@@ -2,8 +2,8 @@
 
 A message costs the same for 1 request as for 30. Requests submitted in one loop iteration, or during a send, therefore
 share the next batch. Only large numbers are split, so that the node can start early. Writes are also held
-while earlier writes are in flight. Each message with writes costs three log flushes and four messages between nodes, so
-fewer, fuller messages lower the latency of all.
+while earlier writes are in flight, until they fill a message. Each message with writes costs up to three log flushes
+and four messages between nodes, so fewer, fuller messages lower the latency of all.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ BATCH_BYTES_MAX = 1 << 18
 
 PARTS = 3
 """Reads are sent in thirds of the clients' concurrency, even in the middle of a loop iteration. The node then processes
-one part while this process prepares the others.
+one part while this process prepares the others. Held writes are released at that share too.
 """
 PART_MIN, PART_MAX = 8, 64
 HALF_MIN = 32

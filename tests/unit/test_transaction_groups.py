@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.unit.partition_samples import NOW_MS, TABLE, Leader, item, key, leader_with_an_item
+from tests.unit.partition_samples import INDEXED, NOW_MS, TABLE, Leader, item, key, leader_with_an_item
 from tests.unit.transaction_samples import (
     MISSING,
     PRESENT,
@@ -94,6 +94,17 @@ def test_a_group_with_an_unusual_member_changes_nothing(obstacle, applied):
         leader.apply()
     assert leader.decide(together(FIRST, second)) == Separately()
     assert isinstance(leader.decide(FIRST), Propose)
+
+
+def test_with_indexes_only_commits_share_an_entry():
+    leader = Leader(table=INDEXED)
+    prepares = [prepare(put(item("a", n, a={"S": "a"})), operation_id=n, attempt=str(n)) for n in (1, 2)]
+    assert leader.decide(together(*prepares)) == Separately()
+    for request in prepares:
+        leader.decide(request)
+    leader.decide(together(*[finish(str(n), ("a", n), commit=True) for n in (1, 2)]))
+    leader.apply()
+    assert leader.partition.statistics().local_indexes[0].items == 2
 
 
 def test_repeated_commits_wait_for_the_first_and_leave_later_marks_alone():

@@ -1,0 +1,17 @@
+"""Installation ignores a failed build of the optional extension, so its errors must show here."""
+
+import shutil
+import subprocess
+import sysconfig
+from pathlib import Path
+
+import pytest
+
+HEADERS = Path(sysconfig.get_path("include"))
+SOURCE = Path(__file__).parents[2] / "dynamo" / "_item_scan.c"
+
+
+@pytest.mark.skipif(not shutil.which("cc") or not (HEADERS / "Python.h").exists(), reason="needs cc and Python.h")
+def test_the_extension_compiles_without_warnings():
+    built = subprocess.run(["cc", "-fsyntax-only", "-Wall", f"-I{HEADERS}", SOURCE], capture_output=True, text=True)
+    assert (built.returncode, built.stderr) == (0, "")
