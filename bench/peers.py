@@ -11,6 +11,7 @@ import datetime
 import json
 import os
 import platform
+import shlex
 import signal
 import socket
 import subprocess
@@ -197,11 +198,11 @@ def write(cells: list[Cell], path: Path) -> None:
     about = {
         "date": datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
         "machine": f"{platform.machine()}, {os.cpu_count()} cores, {platform.system()} {platform.release()}",
-        "command": "make bench-peers " + " ".join(sys.argv[1:]),
+        "command": f'make bench-peers ARGS="{shlex.join(sys.argv[1:])}"',
         "cells": [asdict(cell) for cell in cells],
     }
     path.with_suffix(".json").write_text(json.dumps(about, indent=1) + "\n")
-    path.with_suffix(".md").write_text(f"{about['date']}, {about['machine']}, `{about['command']}`\n\n{table(cells)}")
+    path.with_suffix(".md").write_text(f"{about['date']}, {about['machine']},\n`{about['command']}`\n\n{table(cells)}")
     path.with_suffix(".svg").write_text(plot(cells))
 
 
