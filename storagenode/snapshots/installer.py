@@ -92,7 +92,7 @@ class Installer:
             self._busy.add(hosted.partition_id)
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
-            self._tasks.start(self._work(hosted))
+            self._tasks.start(self._install_and_retry(hosted))
 
     async def mend(self, hosted: HostedReplica, source: int) -> bool:
         """Replace a damaged replica's state with that of a given replica, which need not lead.
@@ -112,6 +112,14 @@ class Installer:
             del self._sources[partition]
         return partition not in self._refused
 
+    async def _install_and_retry(self, hosted: HostedReplica) -> None:
+        """If the replica's log is complete and the partition is idle, no append starts another attempt."""
+        await self._work(hosted)
+        if self._source_of(hosted) is not None:
+            await asyncio.sleep(RETRY_SECONDS if hosted.partition_id in self._refused else AGAIN_SECONDS)
+            if self._source_of(hosted) is not None:
+                hosted.events.install(hosted)
+
     async def _work(self, hosted: HostedReplica) -> None:
         try:
             async with self._slots:
@@ -127,7 +135,16 @@ class Installer:
         except OSError as error:
             if not self._copier.space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
-            await asyncio.sleep(RETRY_SECONDS)
+            await self._pause_after_failure()
+
+    async def _pause_after_failure(self) -> None:
+        """Wait for `RETRY_SECONDS`, or until a full disk has space again."""
+        space, was_short = self._copier.space, False
+        for _ in range(round(RETRY_SECONDS / AGAIN_SECONDS)):
+            was_short |= space.short
+            await asyncio.sleep(AGAIN_SECONDS)
+            if was_short and not space.short:
+                return
 
     # --- fetching ---
 
@@ -276,7 +293,7 @@ class Installer:
             except (OSError, StoreError) as error:
                 if not self._copier.space.short:
                     _log.error("the state of partition %d could not be put in place: %s", hosted.partition_id, error)
-                await asyncio.sleep(RETRY_SECONDS)
+                await self._pause_after_failure()
                 continue
             if _is_of_use(hosted, snapshot):
                 return restoration

@@ -37,8 +37,3 @@ def test_another_seed_gives_another_trace() -> None:
 def test_stores_in_memory_do_as_well() -> None:
     outcome = run_storm(103, Plan(seconds=10, pause=(0.1, 0.8), in_memory=True))
     assert not outcome.violations, outcome.report()
-
-
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="the follower recovers, but later than 5 s after healing")
-def test_a_follower_whose_snapshot_transfer_meets_a_fault_recovers_in_time() -> None:
-    test_nothing_promised_is_broken(54495338202)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 from random import Random
+from types import SimpleNamespace
 
 import orjson
 import pytest
@@ -11,7 +13,11 @@ import pytest
 from tests.simulation.snapshot_cluster import SnapshotCluster, run
 from trizone.router.http_messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.folder import SnapshotCorrupt
+from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
+from trizone.storagenode.snapshots.walking import RowsDamaged
 
 MANY = 400
 """Writes that fill many segments: each entry is over 2 KB."""
@@ -119,25 +125,57 @@ def test_when_all_lose_power_at_once_nothing_acknowledged_is_missing() -> None:
     run(4, story)
 
 
+async def restart_without_state(made: SnapshotCluster) -> str:
+    """A follower keeps its trimmed log, but loses its store and its snapshot. Returns its name."""
+    await made.start()
+    await made.write(MANY)
+    await made.rest()
+    member = made.node(follower(made))
+    await member.crash(power_lost=True)
+    member._forget_stores()
+    (name,) = [name for name in member.disk.list("data/snapshots") if name.endswith(".data")]
+    member.disk.flip_bit(f"data/snapshots/{name}", 5000, 3)
+    member.start()
+    assert await made.cluster.until(lambda: member.node is not None and bool(member.node.address), 5.0)
+    return member.name
+
+
 def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> None:
     async def story(made: SnapshotCluster) -> None:
-        await made.start()
-        await made.write(MANY)
-        await made.rest()
-        away = follower(made)
-        member = made.node(away)
-        await member.crash(power_lost=True)
-        member._forget_stores()
-        (name,) = [name for name in member.disk.list("data/snapshots") if name.endswith(".data")]
-        member.disk.flip_bit(f"data/snapshots/{name}", 5000, 3)
-        member.start()
-        assert await made.cluster.until(lambda: member.node is not None and bool(member.node.address), 5.0)
+        away = await restart_without_state(made)
         await made.settle()
         assert installed(made, away) == 1
         made.check()
         await made.check_items()
 
     run(5, story, expected_errors=("is of no use", "has lost its state"))
+
+
+@pytest.mark.parametrize(
+    ("owner", "step", "error"),
+    [
+        (Installer, "_begin", OSError(errno.ENOSPC, "no space")),
+        (Installer, "_take", OSError(errno.EIO, "I/O error")),
+        (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0)),
+        (SnapshotCopier, "restore", RowsDamaged("a row is damaged")),
+    ],
+)
+def test_a_failed_installation_is_retried_although_the_partition_is_idle(monkeypatch, owner, step, error):
+    real, failures = getattr(owner, step), [error, error]
+
+    async def failing_twice(*arguments):
+        if failures:
+            raise failures.pop()
+        return await real(*arguments)
+
+    async def story(made: SnapshotCluster) -> None:
+        away = await restart_without_state(made)
+        await made.settle(3 * RETRY_SECONDS)
+        assert (failures, installed(made, away)) == ([], 1)
+        await made.check_items()
+
+    monkeypatch.setattr(owner, step, failing_twice)
+    run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
 
 
 def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> None:
