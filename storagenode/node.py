@@ -250,7 +250,7 @@ class StorageNode:
         )
         self.hand_overs = HandOvers(clock, self.peers, topology)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
-        self.applier = Applier()
+        self.applier = Applier(self.space.is_ample)
         driver = MembershipDriver(clock, replicas, self.peers, self.hand_overs, topology, lambda: self.elections_won)
         self._loops += [self.flusher.run, self.applier.run, driver.run]
         self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]

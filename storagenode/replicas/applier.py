@@ -7,8 +7,12 @@ therefore accumulate and share one store transaction.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from itertools import islice
 from typing import TYPE_CHECKING, Final
+
+from trizone.cluster import ledger
+from trizone.storagenode.state.transaction_group_commands import is_prepares
 
 if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
@@ -17,6 +21,11 @@ GATHER_SECONDS: Final = 0.05
 SMALL_PER_PASS: Final = 3
 PASSES_MAX: Final = 10
 """Replicas with few entries take turns, but none waits for more passes than this."""
+TRANSACTION_PASSES: Final = 4
+TRANSACTION_BYTES_MAX: Final = 1 << 20
+"""Concurrent transactions are applied only in every fourth pass, or at this size. A mark that is set and removed within
+one batch never reaches the store.
+"""
 BACKLOG: Final = 32
 """While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
 
@@ -24,7 +33,9 @@ BACKLOG: Final = 32
 class Applier:
     """Applies one replica at a time, yielding to the event loop in between."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_ample_space: Callable[[], bool] = lambda: False) -> None:
+        """Transactions gather longer only while `has_ample_space()`: on a full disk, unapplied entries block reads."""
+        self._has_ample_space = has_ample_space
         self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first
         self._passes = 0
         self._waiting: dict[HostedReplica, None] = {}
@@ -58,12 +69,19 @@ class Applier:
         if self._timer is None and self._gathering:
             # Nodes on one machine share this clock. Applying at the same moments, they stall writes once, not twice.
             loop = asyncio.get_running_loop()
-            self._timer = loop.call_at((round(loop.time() / GATHER_SECONDS) + 1) * GATHER_SECONDS, self._take_due)
+            tick = round(loop.time() / GATHER_SECONDS) + 1
+            self._timer = loop.call_at(tick * GATHER_SECONDS, self._take_due, tick)
 
-    def _take_due(self) -> None:
+    def _take_due(self, tick: int) -> None:
         self._timer = None
         self._passes += 1
-        for rank, (hosted, last_pass) in enumerate(list(self._gathering.items())):
+        defers = tick % TRANSACTION_PASSES != 0 and self._has_ample_space()
+        due = [
+            (hosted, last_pass)
+            for hosted, last_pass in self._gathering.items()
+            if not (defers and last_pass > self._passes and _gathers_transactions(hosted))
+        ]
+        for rank, (hosted, last_pass) in enumerate(due):
             if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
                 del self._gathering[hosted]
                 self._waiting[hosted] = None
@@ -75,3 +93,10 @@ class Applier:
         self._gathering.pop(hosted, None)
         self._urgent.pop(hosted, None)
         hosted.applying.flush()
+
+
+def _gathers_transactions(hosted: HostedReplica) -> bool:
+    queue, schema = hosted.applying, hosted.partition.schema
+    is_ledger = schema is not None and schema.internal == ledger.PURPOSE
+    has_transactions = is_ledger or any(is_prepares(entry.payload) for entry in queue.entries)
+    return has_transactions and queue.size < TRANSACTION_BYTES_MAX

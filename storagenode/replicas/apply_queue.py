@@ -34,9 +34,14 @@ class ApplyQueue:
         """Whether the store is full or broken."""
 
     @property
+    def size(self) -> int:
+        """The bytes of all payloads."""
+        return sum([len(entry.payload) for entry in self.entries])
+
+    @property
     def is_small(self) -> bool:
         """Whether a store transaction's fixed cost would be a large part of applying these entries."""
-        return len(self.entries) < SMALL_ENTRIES and sum(len(entry.payload) for entry in self.entries) < SMALL_BYTES
+        return len(self.entries) < SMALL_ENTRIES and self.size < SMALL_BYTES
 
     def flush(self) -> None:
         """Apply the entries, unless the queue is paused."""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.ballast import Ballast, node_ballast_bytes
+from trizone.cluster.ballast import NODE_BALLAST_BYTES_MAX, Ballast, node_ballast_bytes
 from trizone.cluster.clock import Clock
 from trizone.cluster.disk import Disk
 from trizone.cluster.executor import BlockingExecutor
@@ -16,6 +16,7 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
 
+AMPLE_BYTES: Final = 1 << 30
 RECLAIM_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 0.5
 """The pause before a write that found no space is tried again."""
@@ -46,6 +47,11 @@ class DiskSpace:
     def trash_bytes(self) -> int:
         """The size of the stores of dropped replicas."""
         return self._stores.trash_bytes
+
+    def is_ample(self) -> bool:
+        """Whether the disk is far from full, and has the largest ballast in case another program fills it at once."""
+        spare = self.free - self._settings.disk_reserve_bytes
+        return not self.short and spare >= AMPLE_BYTES and self.ballast.held >= NODE_BALLAST_BYTES_MAX
 
     def measure(self, *, log_is_short: bool) -> None:
         """Update `free` and `short`, and log a change of `short`."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 from random import Random
 
+import pytest
+
 from tests.simulation.simulated_disk import SimulatedDisk
 from tests.simulation.simulated_machine import SimulatedClock, SimulatedExecutor
 from tests.simulation.virtual_loop import run_virtual
@@ -68,3 +70,24 @@ def test_a_store_writes_nothing_ahead_on_a_nearly_full_disk(tmp_path, monkeypatc
     monkeypatch.setattr(LocalDisk, "free", lambda *_: 16 << 20)
     RoomAhead(str(path)).keep(2 << 20)
     assert path.stat().st_size == 2 << 20
+
+
+@pytest.mark.parametrize(
+    ("capacity", "segment_bytes", "log_is_short", "ample"),
+    [
+        (2 << 30, 64 << 20, False, True),
+        (1 << 30, 64 << 20, False, False),
+        (2 << 30, 4 << 20, False, False),
+        (2 << 30, 64 << 20, True, False),
+    ],
+)
+async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_largest_ballast(
+    capacity, segment_bytes, log_is_short, ample
+):
+    disk = SimulatedDisk(capacity=capacity)
+    disk.make_directory("data")
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", log_segment_bytes=segment_bytes)
+    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space.ballast.fill()
+    space.measure(log_is_short=log_is_short)
+    assert space.is_ample() == ample
