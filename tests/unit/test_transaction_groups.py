@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,6 +24,8 @@ from tests.unit.transaction_samples import (
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.replicas.damage import Damage
+from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.refusals import mismatch
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state import commands
@@ -138,6 +141,23 @@ def test_a_full_disk_or_a_new_schema_stops_prepares_but_not_commits():
     hosted = SimpleNamespace(table_id=0, keys=ALL_KEYS, partition=Leader().partition, refusal=lambda *_: "refused")
     assert (grows_data(together(FIRST, SECOND), TABLE), mismatch(hosted, together(FIRST, SECOND))) == (True, "refused")
     assert (grows_data(COMMITS, TABLE), mismatch(hosted, COMMITS)) == (False, None)
+
+
+def test_a_damaged_item_fails_only_the_prepare_that_names_it(monkeypatch):
+    leader = leader_with_an_item()
+    stored = leader.store.get(key("a", 1))
+    monkeypatch.setattr(leader.store, "get", {key("a", 1): stored[:-1] + b"!"}.get)
+    damage = Damage("a row fails its checksum", beyond_repair=True)
+    hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, damage=damage, partition=leader.partition)
+    writes = Mock(write=lambda _, request, __: isinstance(leader.decide(request), Propose))
+    group, router = together(FIRST, SECOND), Mock()
+    group.id, group.schema_version, group.request_id = 7, TABLE.schema_version, "first second"
+    dispatcher = Dispatcher(lambda _: hosted, None, None, writes, Mock(short=False), None)
+    dispatcher.dispatch(storage_pb2.RequestBatch(requests=[group]), router)
+    leader.apply()
+    ((responder, result, _),) = [call.args for call in router.reply.call_args_list]
+    assert (responder.id, responder.count, result) == (7, 0, storage_pb2.Reply.FAILURE_FIELD_NUMBER)
+    assert list(leader.partition.marks) == [key("b", 2)]
 
 
 def test_the_stored_layout():
