@@ -94,7 +94,8 @@ class OperationIds:
         current, older = self._current.buckets, self._older.buckets
         for operation_id in ids:
             wanted, low_bits = _ID.pack(operation_id), operation_id & _BUCKET_MASK
-            may_be_there = wanted in current.get(low_bits, b"") or wanted in older.get(low_bits, b"")
+            # `wanted in bucket` is slower: it first tries `wanted` as an integer, and discards the TypeError.
+            may_be_there = current.get(low_bits, b"").find(wanted) >= 0 or older.get(low_bits, b"").find(wanted) >= 0
             if may_be_there and self.find(operation_id) is not None:
                 return True
         return False
