@@ -22,8 +22,7 @@ import struct
 from base64 import b64decode, b64encode
 from binascii import b2a_base64
 from collections.abc import Sequence
-from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -66,8 +65,7 @@ class ItemLocation(msgspec.Struct, frozen=True):
     key: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Row:
+class Row(msgspec.Struct, frozen=True):
     """A transaction's ledger row.
 
     `attempt` is the committed attempt; if it is empty, only `refused` is known. `payload` is the hash of the client's
@@ -209,9 +207,10 @@ def look(transaction: bytes) -> storage_pb2.Get:
 
 def forget(row: Row) -> storage_pb2.Delete:
     """Delete the row unless it has changed since it was read."""
-    compiled = compile_expressions(condition="version = :version", values={":version": {"N": str(row.version)}})
-    condition = storage_pb2.Condition(tree=compiled.encoded_condition, values=orjson.dumps(compiled.values))
-    return storage_pb2.Delete(key=_row_key(row.transaction), condition=condition)
+    delete = storage_pb2.Delete()
+    delete.key = _row_key(row.transaction)
+    delete.condition.CopyFrom(_version_is(row.version))
+    return delete
 
 
 # --- replies ---
@@ -262,6 +261,12 @@ def _first_row(transaction: bytes, row: bytes, size: int, now_ms: int) -> storag
 @cache
 def _no_row_yet() -> bytes:
     return compile_expressions(condition="attribute_not_exists(id)").encoded_condition
+
+
+@lru_cache(maxsize=16)
+def _version_is(version: int) -> storage_pb2.Condition:
+    compiled = compile_expressions(condition="version = :version", values={":version": {"N": str(version)}})
+    return storage_pb2.Condition(tree=compiled.encoded_condition, values=orjson.dumps(compiled.values))
 
 
 def _update(transaction: bytes, update: str, condition: str, values: Item) -> storage_pb2.Update:

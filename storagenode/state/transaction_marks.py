@@ -89,6 +89,11 @@ class Marks:
             return pending[1], pending[0]
         return self.applied.get(key), 0
 
+    def may_hold(self, key: bytes, attempt: bytes) -> bool:
+        """Whether the attempt has a mark on the item, or could have one if entries in flight were lost."""
+        mark = self.applied.get(key)
+        return key in self._in_flight or (mark is not None and mark.attempt == attempt)
+
     def change(self, key: bytes, mark: Mark | None, position: int) -> None:
         """The entry proposed at `position` sets this mark, or takes away the one that is there."""
         self._in_flight.put(key, position, mark)

@@ -1,8 +1,8 @@
 """Resolves the item marks and ledger rows that transaction coordinators leave behind.
 
-A leader scans its partition's marks, and its rows if it is a ledger partition. Those old enough to suggest a dead
-coordinator are resolved through the ledger (`cluster.settlement`). This is safe even if the coordinator is alive,
-because only one decision wins. The age limits affect latency, not safety.
+A leader scans its partition's marks. Those old enough to suggest a dead coordinator are resolved through the ledger
+(`cluster.settlement`). This is safe even if the coordinator is alive, because only one decision wins. The age limits
+affect latency, not safety. The same pass advances `ledger_sweep`.
 """
 
 from __future__ import annotations
@@ -10,25 +10,19 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
-from contextlib import closing
-from dataclasses import dataclass
-from hashlib import blake2b
-from itertools import islice
 from typing import Any
 
 from trizone.cluster import ledger
 from trizone.cluster.clock import Clock
-from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_of
+from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.settlement import finish, settle
 from trizone.cluster.topology import Topology
-from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.keys import next_key
-from trizone.dynamo.table import Table
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.tasks import Tasks
+from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
 SWEEP_SECONDS = 0.25
 CALM_SWEEPS = 4
@@ -39,24 +33,10 @@ MARK_SECONDS = 2.0
 This exceeds a typical failover, which a coordinator may be waiting for. Wall clocks are not used, since they may differ
 between leaders.
 """
-SLICE_ROWS = 256
-"""Ledger rows scanned per sweep."""
-BACKLOG_ROWS = SLICE_ROWS // 4
-"""A slice with this many expired rows is followed immediately, so deletion keeps up with any transaction rate."""
-WALK_SECONDS = 2.0
-"""The pause between two full scans of the ledger."""
 UNDER_WAY_MAX = 64
 """Attempts that are settled at the same time."""
 
 _log = logging.getLogger(__name__)
-
-
-@dataclass(slots=True)
-class _Walk:
-    """A scan of a ledger partition: where it resumes, and the earliest time."""
-
-    start: bytes = b""
-    not_before: float = 0.0
 
 
 class Settling:
@@ -77,7 +57,7 @@ class Settling:
         self._requests = requests
         self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
         self._seen: dict[int, dict[bytes, float]] = {}  # partition → attempt → since when
-        self._walks: dict[int, _Walk] = {}  # by ledger partition
+        self._ledger = LedgerSweep(clock, replicas.get, requests)
         self.settled = 0
 
     async def run(self) -> None:
@@ -86,7 +66,7 @@ class Settling:
         while True:
             await asyncio.sleep(SWEEP_SECONDS)
             sweeps += 1
-            if self._seen or self._walks or sweeps % CALM_SWEEPS == 0:
+            if self._seen or self._ledger.walks or sweeps % CALM_SWEEPS == 0:
                 self.sweep()
 
     def sweep(self) -> None:
@@ -97,7 +77,7 @@ class Settling:
             if not (is_ledger or hosted.partition.marks or partition in self._seen):
                 continue
             if not hosted.owns_keys:
-                self._walks.pop(partition, None)
+                self._ledger.walks.pop(partition, None)
                 self._seen.pop(partition, None)
                 continue
             self._sweep_marks(hosted)
@@ -122,7 +102,9 @@ class Settling:
         finally:
             self._under_way.discard(key)
 
-    # --- marks ---
+    def _sweep_rows(self, hosted: HostedReplica) -> None:
+        if (hosted.partition_id, b"") not in self._under_way and (rows := self._ledger.next_expired(hosted)):
+            self._start(hosted, b"", self._ledger.delete(hosted, rows))
 
     def _sweep_marks(self, hosted: HostedReplica) -> None:
         attempts: dict[bytes, tuple[bytes, list[ItemLocation]]] = {}
@@ -146,57 +128,5 @@ class Settling:
         await finish(self._requests, attempt, items, commit=committed)
         _log.info("marks of a transaction that was left are %s", "committed" if committed else "cancelled")
 
-    # --- rows of the ledger ---
-
-    def _sweep_rows(self, hosted: HostedReplica) -> None:
-        if (hosted.partition_id, b"") not in self._under_way and (rows := self._next_expired(hosted)):
-            self._start(hosted, b"", self._forget_all(hosted, rows))
-
-    async def _forget_all(self, hosted: HostedReplica, rows: list[Row]) -> None:
-        while rows:
-            forgotten = await asyncio.gather(*(self._forget(row) for row in rows))
-            rows = self._next_expired(hosted) if sum(forgotten) >= BACKLOG_ROWS and self._leads(hosted) else []
-
-    def _leads(self, hosted: HostedReplica) -> bool:
-        return hosted in self._replicas and hosted.owns_keys
-
-    def _next_expired(self, hosted: HostedReplica) -> list[Row]:
-        """The expired rows in the walk's next slice."""
-        walk = self._walks.setdefault(hosted.partition_id, _Walk())
-        now = self._clock.boottime()
-        if now < walk.not_before:
-            return []
-        with closing(hosted.store.scan(walk.start, b"")) as found:
-            rows = list(islice(found, SLICE_ROWS))
-        if len(rows) == SLICE_ROWS:
-            walk.start = next_key(rows[-1][0])
-        else:
-            walk.start, walk.not_before = b"", now + WALK_SECONDS
-        oldest_ms = self._now_ms() - ledger.ROW_MS
-        expired = (stored for _, stored in rows if codec.stamp_milliseconds(codec.header_of(stored).stamp) < oldest_ms)
-        return [row for stored in expired if (row := row_of(codec.body_of(stored))) is not None]
-
-    async def _forget(self, row: Row) -> bool:
-        """Delete an expired row, once no partition holds marks of what it committed. False: the next walk retries."""
-        try:
-            if row.attempt:
-                await finish(self._requests, row.attempt, row.items, commit=True)
-            await self._requests.call(ledger_call(self._ledger(), ledger.forget(row), _deletion_id(row)))
-        except ApiError as error:
-            _log.debug("an expired row of the ledger stays for now: %s", error)
-            return False
-        return True
-
-    def _ledger(self) -> Table:
-        table = self._topology().internal_table(ledger.PURPOSE)
-        assert table is not None, "the row was read from it"
-        return table
-
     def _now_ms(self) -> int:
         return int(self._clock.wall() * 1000)
-
-
-def _deletion_id(row: Row) -> int:
-    """The operation id for deleting this version of a row. With one, the deletes of a slice share log entries."""
-    version = b"%b %d %d" % (row.transaction, row.at_ms, row.version)
-    return int.from_bytes(blake2b(version, digest_size=8).digest(), "big") or 1
