@@ -75,11 +75,11 @@ class Applier:
     def _take_due(self, tick: int) -> None:
         self._timer = None
         self._passes += 1
-        defers = tick % TRANSACTION_PASSES != 0 and self._has_ample_space()
+        may_defer = self._has_ample_space()
         due = [
             (hosted, last_pass)
             for hosted, last_pass in self._gathering.items()
-            if not (defers and last_pass > self._passes and _gathers_transactions(hosted))
+            if not (may_defer and last_pass > self._passes and _gathers_transactions(hosted, tick))
         ]
         for rank, (hosted, last_pass) in enumerate(due):
             if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
@@ -95,7 +95,9 @@ class Applier:
         hosted.applying.flush()
 
 
-def _gathers_transactions(hosted: HostedReplica) -> bool:
+def _gathers_transactions(hosted: HostedReplica, tick: int) -> bool:
+    if (tick + hosted.partition_id) % TRANSACTION_PASSES == 0:  # partitions take turns, which keeps each pause short
+        return False
     queue, schema = hosted.applying, hosted.partition.schema
     is_ledger = schema is not None and schema.internal == ledger.PURPOSE
     has_transactions = is_ledger or any(is_prepares(entry.payload) for entry in queue.entries)

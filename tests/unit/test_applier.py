@@ -155,7 +155,7 @@ WRITE = encode_write(1, b"key", b"stored", 0, b"")
 def test_only_transactions_on_a_disk_with_ample_space_gather_for_longer(table, payloads, ample_space, applies):
     async def applies_in_a_second():
         batches, applier = [], Applier(lambda: ample_space)
-        hosted = Mock(applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock()))
+        hosted = Mock(partition_id=4, applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock()))
         hosted.partition.schema = table
         running = asyncio.create_task(applier.run())
         for _ in range(101):
