@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from tests.unit.partition_samples import INDEXED
 from tests.unit.router_fakes import MIDDLE, ONES, ZERO, partition, requests_in, table
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.requests import messages
@@ -143,6 +144,11 @@ def test_prepares_and_commits_form_groups_from_their_feature_level_on():
     steps = [prepare("a"), finish("a"), prepare("b", "c"), finish("b")]
     assert kinds(steps) == [("prepares", 2), ("commits", 2)]
     assert kinds(steps, Feature.TRANSACTION_GROUPS - 1) == [("prepare", 0), ("finish", 0)] * 2
+
+
+def test_with_indexes_only_commits_form_a_group():
+    steps = [prepare("a"), prepare("b"), finish("c"), finish("d")]
+    assert kinds(steps, of=INDEXED) == [("prepare", 0), ("prepare", 0), ("commits", 2)]
 
 
 def test_cancels_and_conflicting_or_large_prepares_travel_alone():
