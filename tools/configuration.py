@@ -74,7 +74,7 @@ trizone storagenode --config cluster.toml --config node.toml
 - Files are TOML, and later ones override earlier ones. `trizone cluster init` writes the file that all processes
   share. [Install](install.md#several-servers) has complete examples of the others.
 - Environment variables override all files: `TRIZONE_LISTEN` sets `listen`. Separate list items with commas. A
-  `TRIZONE_` variable that matches no service's setting is an error.
+  `TRIZONE_` variable that matches no service's setting is an error. `trizone up` ignores them and takes `--set`.
 - An unknown or invalid setting stops the process with a message and exit code 2.
 - Files are UTF-8, or UTF-16 with a byte order mark, with Unix or Windows line ends. So are policies and credentials.
 - Addresses are `host:port`; port 0 picks a free one. Durations are in seconds, sizes in bytes.
