@@ -11,9 +11,6 @@ from collections.abc import Callable
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from trizone.cluster import ledger
-from trizone.storagenode.state.transaction_group_commands import is_prepares
-
 if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -21,10 +18,10 @@ GATHER_SECONDS: Final = 0.05
 SMALL_PER_PASS: Final = 3
 PASSES_MAX: Final = 10
 """Replicas with few entries take turns, but none waits for more passes than this."""
-TRANSACTION_PASSES: Final = 4
-TRANSACTION_BYTES_MAX: Final = 1 << 20
-"""Concurrent transactions are applied only in every fourth pass, or at this size. A mark that is set and removed within
-one batch never reaches the store.
+TURN_PASSES: Final = 4
+TURN_BYTES_MAX: Final = 512 << 10
+"""A partition has its turn in every fourth pass, or at this size. Larger batches share more pages, and a mark that is
+set and removed within one batch never reaches the store. Turns keep the pause of each pass short.
 """
 BACKLOG: Final = 32
 """While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
@@ -34,7 +31,7 @@ class Applier:
     """Applies one replica at a time, yielding to the event loop in between."""
 
     def __init__(self, has_ample_space: Callable[[], bool] = lambda: False) -> None:
-        """Transactions gather longer only while `has_ample_space()`: on a full disk, unapplied entries block reads."""
+        """Replicas await their turn only while `has_ample_space()`: on a full disk, unapplied entries block reads."""
         self._has_ample_space = has_ample_space
         self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first
         self._passes = 0
@@ -79,7 +76,7 @@ class Applier:
         due = [
             (hosted, last_pass)
             for hosted, last_pass in self._gathering.items()
-            if not (may_defer and last_pass > self._passes and _gathers_transactions(hosted, tick))
+            if not (may_defer and last_pass > self._passes and _awaits_turn(hosted, tick))
         ]
         for rank, (hosted, last_pass) in enumerate(due):
             if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
@@ -95,10 +92,5 @@ class Applier:
         hosted.applying.flush()
 
 
-def _gathers_transactions(hosted: HostedReplica, tick: int) -> bool:
-    if (tick + hosted.partition_id) % TRANSACTION_PASSES == 0:  # partitions take turns, which keeps each pause short
-        return False
-    queue, schema = hosted.applying, hosted.partition.schema
-    is_ledger = schema is not None and schema.internal == ledger.PURPOSE
-    has_transactions = is_ledger or any(is_prepares(entry.payload) for entry in queue.entries)
-    return has_transactions and queue.size < TRANSACTION_BYTES_MAX
+def _awaits_turn(hosted: HostedReplica, tick: int) -> bool:
+    return (tick + hosted.partition_id) % TURN_PASSES != 0 and hosted.applying.size < TURN_BYTES_MAX

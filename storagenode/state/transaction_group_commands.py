@@ -16,7 +16,6 @@ from trizone.storagenode.state.transaction_marks import Mark
 PREPARES, COMMITS = 14, 15
 
 _FORMAT_VERSION = 1
-_PREPARES_PREFIX = bytes((_FORMAT_VERSION, PREPARES))
 
 
 class PreparesCommand(msgspec.Struct, array_like=True):
@@ -53,11 +52,6 @@ _decode_commits = msgspec.msgpack.Decoder(CommitsCommand).decode
 def encode_group(command: PreparesCommand | CommitsCommand) -> bytes:
     """The payload of a PREPARES or COMMITS entry."""
     return bytes((_FORMAT_VERSION, PREPARES if isinstance(command, PreparesCommand) else COMMITS)) + _encode(command)
-
-
-def is_prepares(payload: bytes) -> bool:
-    """Whether this is the payload of a PREPARES entry."""
-    return payload.startswith(_PREPARES_PREFIX)
 
 
 def decode_prepares(payload: bytes) -> PreparesCommand:

@@ -103,7 +103,7 @@ class LmdbStore:
         """Write the rows; return the new row sum and each row's part in its change."""
         moved: Moved = []
         put, delete, replace = writing.put, writing.delete, writing.replace
-        for item, value in batch.items.items():
+        for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
             key = layout.ITEM + item
             before = writing.pop(key) if value is None else replace(key, value)
             moved.append((key, item_moved(key, before, value)))

@@ -9,14 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 from tests.simulation.virtual_loop import run_virtual
-from tests.unit.partition_samples import TABLE
-from trizone.cluster.ledger import ledger_table
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.replicas.applier import BACKLOG, GATHER_SECONDS, Applier
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state.commands import encode_write
-from trizone.storagenode.state.transaction_group_commands import PreparesCommand, encode_group
 from trizone.storagenode.storage.memory_store import MemoryStore
 
 
@@ -138,28 +134,16 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
     run_virtual(scenario())
 
 
-PREPARES = encode_group(PreparesCommand(1, {}, [], []))
-WRITE = encode_write(1, b"key", b"stored", 0, b"")
-
-
 @pytest.mark.parametrize(
-    ("table", "payloads", "ample_space", "applies"),
-    [
-        pytest.param(TABLE, [WRITE, PREPARES], True, 5, id="prepares"),
-        pytest.param(ledger_table(0.0), [WRITE], True, 5, id="ledger"),
-        pytest.param(TABLE, [WRITE], True, 20, id="plain writes"),
-        pytest.param(TABLE, [PREPARES, bytes(1 << 20)], True, 20, id="large"),
-        pytest.param(TABLE, [PREPARES], False, 20, id="little space"),
-    ],
+    ("size", "ample_space", "applies"), [(1000, True, 5), (512 << 10, True, 20), (1000, False, 20)]
 )
-def test_only_transactions_on_a_disk_with_ample_space_gather_for_longer(table, payloads, ample_space, applies):
+def test_entries_gather_for_longer_unless_they_are_large_or_space_is_scarce(size, ample_space, applies):
     async def applies_in_a_second():
         batches, applier = [], Applier(lambda: ample_space)
         hosted = Mock(partition_id=4, applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock()))
-        hosted.partition.schema = table
         running = asyncio.create_task(applier.run())
         for _ in range(101):
-            hosted.applying.entries += [Entry(1, 1, payload, NORMAL) for payload in payloads]
+            hosted.applying.entries.append(Entry(1, 1, bytes(size), NORMAL))
             applier.later(hosted)
             await asyncio.sleep(0.01)
         running.cancel()
