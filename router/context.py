@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from trizone.cluster.requests.executor import Executor
     from trizone.router.catalog import RouterCatalog
 
+_new_hash = blake2b(digest_size=8).copy  # faster than the constructor
+
 
 class RequestContext(msgspec.Struct, kw_only=True):
     """One request, and the parts of the router that carry it out.
@@ -49,8 +51,9 @@ class RequestContext(msgspec.Struct, kw_only=True):
         """
         if not self._once:
             self._once = self._source()
-        digest = blake2b(self._once + index.to_bytes(4, "big"), digest_size=8).digest()
-        return int.from_bytes(digest, "big") or 1
+        hashed = _new_hash()
+        hashed.update(self._once + index.to_bytes(4, "big"))
+        return int.from_bytes(hashed.digest(), "big") or 1
 
     def without_invocation_id(self) -> RequestContext:
         """A copy whose writes share no operation id with the SDK's other attempts."""

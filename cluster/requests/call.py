@@ -11,8 +11,22 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 
+
+class PlainPut(msgspec.Struct, frozen=True):
+    """A `Put` without a condition or return values. A group sends only these fields, so it needs no message."""
+
+    key: bytes
+    item: bytes
+    size: int
+
+    def message(self) -> storage_pb2.Put:
+        """The equivalent message."""
+        return storage_pb2.Put(key=self.key, item=self.item, size=self.size)
+
+
 NodeOperation: TypeAlias = (
     storage_pb2.Get
+    | PlainPut
     | storage_pb2.Put
     | storage_pb2.Update
     | storage_pb2.Delete
@@ -32,7 +46,7 @@ NodeOperation: TypeAlias = (
     | storage_pb2.ReadRange
 )
 
-_ONE_ITEM: Final = frozenset({storage_pb2.Get, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
+_ONE_ITEM: Final = frozenset({storage_pb2.Get, PlainPut, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
 
 
 def reads_changes(operation: NodeOperation) -> bool:

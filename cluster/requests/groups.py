@@ -12,7 +12,7 @@ from itertools import accumulate, pairwise
 from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 from trizone.cluster.features import Feature
-from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.call import Call, PlainPut
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
@@ -21,7 +21,7 @@ GROUP_WRITES_MAX: Final = 100
 """The items of one group. A retry scans the whole group, so groups stay small."""
 
 _Operation = TypeVar("_Operation")
-_Write: TypeAlias = storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
+_Write: TypeAlias = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
 _Share: TypeAlias = tuple[Sequence[bytes], int]
 """The row keys and the bytes that a call adds to a group."""
 _ACTIONS: Final = {storage_pb2.Put: "put", storage_pb2.Update: "update", storage_pb2.Delete: "delete"}
@@ -66,6 +66,8 @@ class _WriteGroup(CallGroup[_Write]):
     def share(operation: _Write, call: Call) -> _Share | None:
         if not call.operation_id or call.table.local_indexes or call.table.global_indexes:
             return None
+        if isinstance(operation, PlainPut):
+            return (operation.key,), operation.size
         if isinstance(operation, storage_pb2.Update):
             returns_item = operation.return_values or operation.condition_return_old
             return None if returns_item else ((operation.key,), len(operation.values))
@@ -82,7 +84,7 @@ class _WriteGroup(CallGroup[_Write]):
         writes = sent.writes
         plain, others, keys, other_keys, items, sizes = [], [], [], [], [], []
         for request, write in zip(self.requests, operations, strict=True):
-            if isinstance(write, storage_pb2.Put) and not write.HasField("condition"):
+            if isinstance(write, PlainPut) or (isinstance(write, storage_pb2.Put) and not write.HasField("condition")):
                 plain.append(request)
                 keys.append(write.key)
                 items.append(write.item)
@@ -129,7 +131,7 @@ class _CommitGroup(CallGroup[storage_pb2.Finish]):
 
 
 _Kinds: TypeAlias = Mapping[type, type[CallGroup[Any]]]
-_WRITE_KINDS: Final[_Kinds] = dict.fromkeys(_ACTIONS, _WriteGroup)
+_WRITE_KINDS: Final[_Kinds] = dict.fromkeys((PlainPut, *_ACTIONS), _WriteGroup)
 _ALL_KINDS: Final[_Kinds] = {**_WRITE_KINDS, storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
 
 

@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from trizone.cluster.features import Feature
-from trizone.cluster.requests.call import Call, NodeOperation
+from trizone.cluster.requests.call import Call, NodeOperation, PlainPut
 from trizone.cluster.requests.groups import grouped
 from trizone.cluster.requests.older_writes import older_message
 from trizone.cluster.requests.pending import PendingRequest
@@ -15,6 +15,7 @@ from trizone.cluster.wire import storage_pb2
 
 _GATHERED: Final = frozenset(
     {
+        PlainPut,
         storage_pb2.Put,
         storage_pb2.Update,
         storage_pb2.Delete,
@@ -89,7 +90,9 @@ def message_of(
         sent.operation_id = call.operation_id
         sent.request_id = call.request_id
         operation: NodeOperation | storage_pb2.Transact | storage_pb2.Batch = call.operation
-        if type(operation) is storage_pb2.Writes and not enabled(Feature.MULTI_WRITES):
+        if type(operation) is PlainPut:
+            operation = operation.message()
+        elif type(operation) is storage_pb2.Writes and not enabled(Feature.MULTI_WRITES):
             operation = older_message(operation)
         getattr(sent, _FIELDS[type(operation)]).CopyFrom(operation)
     id_ = first_id + len(alone)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from trizone.cluster.requests.call import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -42,12 +43,15 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
         validate_index_keys(table, item)
         check_put_size(table, item, size)
         key = row_key(table.keys, table.attribute_types, item)
-        put = storage_pb2.Put()
-        put.key, put.item, put.size = key, dump(item), size
-        if (condition := wire_condition(compiled, body)) is not None:
-            put.condition.CopyFrom(condition)
-        if body.get("ReturnValues") == "ALL_OLD":
-            put.return_old = True
+        put: PlainPut | storage_pb2.Put
+        condition, return_old = wire_condition(compiled, body), body.get("ReturnValues") == "ALL_OLD"
+        if condition is None and not return_old:
+            put = PlainPut(key, dump(item), size)
+        else:
+            put = storage_pb2.Put()
+            put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
+            if condition is not None:
+                put.condition.CopyFrom(condition)
         call = Call(table, key, put, context.operation_id(), request_id=context.request_id)
         return Single(call, lambda reply: write_body(reply, body, table, item))
 

@@ -14,6 +14,8 @@ from trizone.router.consumed import body_of, collection_member, consumed_member
 from trizone.router.failures import failure as failure
 from trizone.router.plan import StalePlanError
 
+_RETURN_OPTIONS = frozenset({"ReturnValues", "ReturnConsumedCapacity", "ReturnItemCollectionMetrics"})
+
 
 def retryable(error: ApiError) -> bool:
     """Whether a batch's member that met this error may come back as unprocessed, for the client to try again."""
@@ -26,10 +28,10 @@ def write_body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table, key
     """The answer to a PutItem, UpdateItem or DeleteItem `body`. Raises ApiError for a failed condition and the like."""
     if reply.HasField("failure"):
         raise failure(reply)
+    if _RETURN_OPTIONS.isdisjoint(body):
+        return b"{}"
     write = reply.write
     attributes = write.attributes
-    if not attributes and "ReturnConsumedCapacity" not in body and "ReturnItemCollectionMetrics" not in body:
-        return b"{}"
     return body_of(
         b',"Attributes":' + attributes if attributes else b"",
         consumed_member(table, write_cost(write, table), body.get("ReturnConsumedCapacity")),

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.clock import Clock
-from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.call import Call, PlainPut
 from trizone.cluster.requests.executor import CatalogView, Done, Executor
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.transport import Transport
@@ -29,6 +29,7 @@ DEADLINES_MAX: Final = 10_000
 
 _WRITES: Final = frozenset(
     {
+        PlainPut,
         storage_pb2.Put,
         storage_pb2.Update,
         storage_pb2.Delete,

@@ -11,6 +11,7 @@ import pytest
 
 from tests.unit.router_fakes import ManualClock, partition, table, topology
 from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.requests.call import PlainPut
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found
@@ -128,7 +129,8 @@ def call_of(plan: PlanOperation, body: dict[str, Any]) -> Any:
     """The node operation of a request that needs one call."""
     made = plan(body, context())
     assert isinstance(made, Single)
-    return made.call.operation
+    operation = made.call.operation
+    return operation.message() if isinstance(operation, PlainPut) else operation
 
 
 async def refusal(plan: PlanOperation, body: dict[str, Any]) -> ApiError:

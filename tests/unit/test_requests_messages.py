@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Any
 
 import msgspec
@@ -10,7 +11,7 @@ from tests.unit.partition_samples import INDEXED
 from tests.unit.router_fakes import MIDDLE, ONES, ZERO, partition, requests_in, table
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.requests import messages
-from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.call import Call, PlainPut
 from trizone.cluster.requests.groups import GROUP_WRITES_MAX, replies_to_group
 from trizone.cluster.requests.messages import Message
 from trizone.cluster.requests.older_writes import requests_of, writes_of
@@ -144,6 +145,15 @@ def test_prepares_and_commits_form_groups_from_their_feature_level_on():
     steps = [prepare("a"), finish("a"), prepare("b", "c"), finish("b")]
     assert kinds(steps) == [("prepares", 2), ("commits", 2)]
     assert kinds(steps, Feature.TRANSACTION_GROUPS - 1) == [("prepare", 0), ("finish", 0)] * 2
+
+
+def test_plain_puts_travel_exactly_like_put_messages():
+    for names, level, of in product(["a", "ab", "aab"], [Feature.MULTI_WRITES - 1, SUPPORTED_LEVEL], [TABLE, INDEXED]):
+        plain = [pending(PlainPut(name.encode(), b"{}", 1), of=of) for name in names]
+        full = [pending(put(name), of=of) for name in names]
+        assert message_of("c", plain, 1, 0.0, level).data == message_of("c", full, 1, 0.0, level).data
+        assert plain[0].call.follows_key
+        assert messages.gathers(plain[0].call)
 
 
 def test_with_indexes_only_commits_form_a_group():

@@ -42,7 +42,7 @@ def put(item: dict[str, Any] | None = None, name: str = "hash", **members: Any) 
 def test_a_put_carries_the_canonical_item_its_size_and_its_place() -> None:
     made = put_item.plan({"TableName": "composite", "Item": ITEM}, context(invocation_id="i"))
     assert isinstance(made, Single)
-    sent = made.call.operation
+    sent = made.call.operation.message()
     assert isinstance(sent, storage_pb2.Put)
     assert orjson.loads(sent.item) == {**ITEM, "v": {"N": "1.5"}}
     assert sent.size == item_size({**ITEM, "v": {"N": "1.5"}})
