@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from tests.conformance.support import Client, Item, n, s
+from tests.conformance.test_global_indexes import until
 
 KB = 1024
 
@@ -46,10 +47,19 @@ def reads(client: Client, table: str, kind: str, consistent: bool) -> dict[str, 
     strong = {"ConsistentRead": consistent}
     condition = {"KeyConditionExpression": "p = :p", "ExpressionAttributeValues": {":p": item["p"]}}
     batch = {table: {"Keys": [key], **strong}}
+
+    def of_item(read, finds_item):
+        """An eventually consistent read may still miss the item."""
+        return consumed(read() if consistent else until(read, finds_item))
+
     return {
-        "get": consumed(client.get_item(TableName=table, Key=key, **asked, **strong)),
-        "batch": consumed(client.batch_get_item(RequestItems=batch, **asked)),
-        "query": consumed(client.query(TableName=table, **condition, **asked, **strong)),
+        "get": of_item(lambda: client.get_item(TableName=table, Key=key, **asked, **strong), lambda got: "Item" in got),
+        "batch": of_item(
+            lambda: client.batch_get_item(RequestItems=batch, **asked), lambda got: got["Responses"][table]
+        ),
+        "query": of_item(
+            lambda: client.query(TableName=table, **condition, **asked, **strong), lambda got: got["Items"]
+        ),
     }
 
 
