@@ -21,6 +21,7 @@ from trizone.autoadmin.size_limit import SizeLimit
 from trizone.autoadmin.view import View
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import update_to_wire
+from trizone.cluster.tasks import start, unwrap
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.errors import ApiError
@@ -78,10 +79,7 @@ class Control:
 
         Raises NotLeader if nothing was done, and LeadershipLost if the outcome is unknown.
         """
-        outcome = await asyncio.shield(asyncio.ensure_future(self._outcome(make)))
-        if isinstance(outcome, Exception):
-            raise outcome
-        return outcome
+        return unwrap(await asyncio.shield(start(lambda: self._change(make))))
 
     async def grow(self, make: Make) -> Topology:
         """As `change`, for what clients add to the catalog. Raises ApiError if the catalog has no room for it."""
@@ -97,13 +95,6 @@ class Control:
     def has_room(self) -> bool:
         """Whether the catalog may grow."""
         return self._size_limit.has_room(self.topology)
-
-    async def _outcome(self, make: Make) -> Topology | Exception:
-        """The new topology or the error. Errors are returned, because the caller may no longer be waiting."""
-        try:
-            return await self._change(make)
-        except Exception as error:
-            return error
 
     async def _change(self, make: Make) -> Topology:
         async with self._turn:

@@ -23,6 +23,7 @@ from trizone.cluster.faults import messages
 from trizone.cluster.faults.messages import FaultState, NodeLocation, StoppedNodes
 from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
 from trizone.cluster.sender import Sender
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Handlers, Stream
 
 ACTIVE_MAX: Final = 100
@@ -72,15 +73,14 @@ class FaultController:
         self._supervising = asyncio.Lock()
         self._sessions: set[_AgentSession] = set()
         self._sessions_changed = asyncio.Event()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = Tasks()
 
     async def close(self) -> None:
         """Cancel the timers, so that no node starts while the cluster stops."""
         self._end(self._active)
         async with self._supervising:  # a node must not be left half started
-            for task in self._tasks:
-                task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+            self._tasks.cancel()
+        await self._tasks.stop()
 
     async def _serve_command(self, message: bytes) -> bytes:
         try:
@@ -183,9 +183,7 @@ class FaultController:
                 _log.warning("fault %d did not end cleanly: %s", id_, error)
 
         self._end([id_])
-        task = asyncio.create_task(publish())
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks.restarting("fault_expiry", publish)
 
     async def _publish(self) -> None:
         """Put the active faults into effect. A process that hangs gets them when it resumes. Raises FaultError."""

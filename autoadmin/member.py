@@ -16,7 +16,6 @@ from random import Random
 from typing import Any, Protocol
 
 from trizone.autoadmin.catalog import Catalog, CatalogChange
-from trizone.autoadmin.member_tasks import MemberTasks
 from trizone.autoadmin.peers import MemberContact, Peer
 from trizone.autoadmin.proposals import PendingChanges
 from trizone.autoadmin.records import MemberRecord
@@ -28,6 +27,7 @@ from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.features import SUPPORTED_LEVEL, too_old
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology
 from trizone.cluster.transport import Transport
 from trizone.cluster.wire import members_pb2
@@ -103,8 +103,7 @@ class AdminMember:
         self.peers = [Peer(self, address) for address in settings.others]
         self.timing = Timing() if settings.others else Timing(drift=0.0)  # nobody else's clock matters then
         self.core: Replica | None = None
-        self._tasks = MemberTasks()
-        self.failure = self._tasks.failure
+        self.tasks = Tasks()
         self._machine = machine
         self._dice = Random(random.below(1 << 62))
         self._applied = 0
@@ -162,12 +161,15 @@ class AdminMember:
 
     async def stop(self) -> None:
         """Hand over leadership, then stop."""
+        if self.tasks.error is not None:  # the others elect a leader, as after a crash
+            await self.tasks.stop()
+            return
         waited = 0.0
         self.hand_over()
         while waited < STOP_SECONDS and self.core is not None and self.core.role == "leader" and self._heirs(self.core):
             await asyncio.sleep(_STOP_STEP_SECONDS)
             waited += _STOP_STEP_SECONDS
-        await self._tasks.stop()
+        await self.tasks.stop()
 
     def hand_over(self) -> None:
         """Hand over leadership, if this member leads and has a possible successor."""
@@ -183,8 +185,8 @@ class AdminMember:
         return sorted(heirs, key=lambda replica: -(core.match_of(replica) or 0))
 
     def start_work(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run `work` in the background. An error in it fails the member (`failure`)."""
-        self._tasks.start(work)
+        """Run `work` in the background. An error in it stops the member."""
+        self.tasks.essential(work)
 
     def open(self, *, restarted: bool) -> None:
         """Create the replica from the log. A sole voter campaigns immediately."""

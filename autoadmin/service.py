@@ -93,7 +93,6 @@ class AutoAdmin:
         self._strangers: set[tuple[str, str]] = set()
         self._told_removed: set[int] = set()
         self._server: Server | None = None
-        self._planning: asyncio.Task[None] | None = None
 
     @property
     def region(self) -> str:
@@ -153,7 +152,7 @@ class AutoAdmin:
         """
         await self._gathering.load()
         self._server = await self._transport.serve(self._settings.listen, self._handlers(faults or Handlers()))
-        self._planning = asyncio.create_task(self._control.run())
+        self._member.start_work(self._control.run())
         self._member.start()
         self._gathering.start()
         self._member.start_work(self._levels.run())
@@ -162,16 +161,17 @@ class AutoAdmin:
         self._member.start_work(self.archive.run(self._transport, self._random))
         self._member.start_work(self.archive.check_shared(self._transport, self._random))
         if not self._settings.others:
-            await self._until(lambda: self.serving)
+            leading = self._member.tasks.essential(self._until(lambda: self.serving))
+            await asyncio.wait([leading])
+            if leading.cancelled():
+                await self.run()
 
     async def run(self) -> None:
-        """Block until a fatal error occurs, and raise it."""
-        await asyncio.shield(self._member.failure)
+        """Block until `stop`. Raises the error of an essential task."""
+        await self._member.tasks.wait()
 
     async def stop(self) -> None:
         """Hand over leadership, close all streams and stop listening."""
-        if self._planning is not None:
-            self._planning.cancel()
         await self._member.stop()
         if self._server is not None:
             await self._server.stop()
@@ -283,7 +283,7 @@ class AutoAdmin:
         try:
             await self._take_report(first)
             _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
-            pushing = asyncio.create_task(follower.run())
+            pushing = self._member.tasks.restarting("catalog_push", follower.run)
             while (message := await stream.receive()) is not None:
                 report = node_pb2.Report.FromString(message)
                 if await self._refuse_old_node(first, stream):
@@ -345,7 +345,8 @@ class AutoAdmin:
                 self._levels.watchers[stream] = request
                 if follower is None:
                     follower = Follower(self._control, stream, request.epoch, request.version)
-                    pushing = asyncio.create_task(self._tell(follower, stream, request))
+                    tell = partial(self._tell, follower, stream, request)
+                    pushing = self._member.tasks.restarting("catalog_push", tell)
                 else:
                     follower.restart(request.epoch, request.version)
         finally:

@@ -19,6 +19,7 @@ from trizone.cluster.convert import table_from_wire, update_from_wire
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.record_client import RecordClient
 from trizone.cluster.records import RecordKind, Value
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
@@ -65,7 +66,7 @@ class CatalogClient:
         self._topology = Topology(cluster_id)
         self._changed: dict[asyncio.Future[None], None] = {}  # ordered, to keep the simulation deterministic
         self._refreshing: asyncio.Task[bool] | None = None
-        self._following: asyncio.Task[None] | None = None
+        self._tasks = Tasks()
         self._stream: Stream | None = None
 
     @property
@@ -80,13 +81,13 @@ class CatalogClient:
 
     def start(self) -> None:
         """Follow the catalog until `close`."""
-        self._following = asyncio.create_task(self._follow())
+        self._tasks.restarting("catalog_watch", self._follow)
 
     async def close(self) -> None:
         """Stop following."""
-        for task in (self._following, self._refreshing):
-            if task is not None:
-                task.cancel()
+        self._tasks.cancel()
+        if self._refreshing is not None:
+            self._refreshing.cancel()
         if self._stream is not None:
             self._stream.close()
 
@@ -202,8 +203,6 @@ class CatalogClient:
             except TooOldError as error:
                 self._refuse(error)
                 return
-            except Exception:
-                _log.exception("following the catalog failed; it goes on")
             await asyncio.sleep(backoff)
             backoff = min(BACKOFF_MAX, 2 * backoff)
 

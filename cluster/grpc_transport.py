@@ -13,14 +13,15 @@ from functools import partial
 from typing import Any, TypeAlias
 from weakref import WeakSet
 
-# Imported first: it must silence gRPC's core before that is loaded.
 from trizone.cluster.grpc_security import CallerCredentials, Gate, Security, secure_channel, server_credentials  # isort: split
 
+# Imported first: it must silence gRPC's core before that is loaded.
 import grpc
 from grpc import aio
 
 from trizone.cluster.listener import bind_failure
 from trizone.cluster.local_streams import LocalServer, LocalStream, connect
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import CutOffError, Handlers, Server, Stream, StreamHandler, TransportError, UnaryHandler
 
 MESSAGE_BYTES_MAX = 32 << 20
@@ -421,7 +422,7 @@ class GrpcTransport:
             else:
                 channel = secure_channel(address, name, credentials, _CHANNEL_OPTIONS)
                 if self._reloading is None:
-                    self._reloading = asyncio.create_task(self._reload())
+                    self._reloading = Tasks().restarting("peer_certificates", self._reload)
             connection = self._connections[address, name] = _Connection(channel)
         return connection
 

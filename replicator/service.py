@@ -7,8 +7,7 @@ or crash. For each link, the leader lets one replicator read while the others st
 from __future__ import annotations
 
 import asyncio
-import logging
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -20,6 +19,7 @@ from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.transport import Handlers, Server, Transport
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -38,10 +38,7 @@ SCRUB_LOOK_SECONDS: Final = 5.0
 """Maximum interval between checks for a due comparison."""
 SILENCE_SECONDS: Final = 2.0
 """Timeout for a silent node with outstanding requests. It exceeds the long poll for changes."""
-PAUSE_SECONDS: Final = 1.0
-"""Delay after a round fails unexpectedly."""
 
-_log = logging.getLogger(__name__)
 Request = TypeVar("Request", bound=Message)
 
 
@@ -59,7 +56,7 @@ class Replicator:
         self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_SECONDS)
         self._transport = transport
         self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks = Tasks()
         self._server: Server | None = None
         self._compared: dict[tuple[int, str], tuple[float, int, bool]] = {}
         self._applier = RegionApplier(self.region, self.catalog, self.requests)
@@ -103,33 +100,19 @@ class Replicator:
     async def start(self) -> None:
         """Listen and begin. Raises OSError when the port is taken."""
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
-        self._tasks = [
-            asyncio.create_task(self._again_and_again(self._membership_round, lambda: self.settings.exchange_interval)),
-            asyncio.create_task(self._again_and_again(self.horizon.round, lambda: self.horizon.pause)),
-            asyncio.create_task(self._again_and_again(self._scrub, self._scrub_pause)),
-        ]
+        self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
+        self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.pause)
+        self._tasks.repeating("region_scrub", self._scrub, self._scrub_pause)
 
     async def stop(self) -> None:
         """End all links and stop listening."""
-        tasks = [*self._tasks, *(task for _, task in self._links.values())]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await self._tasks.stop()
         self._links.clear()
         server, self._server = self._server, None
         if server is not None:
             await server.stop()
         await self.requests.close()
         await self.catalog.close()
-
-    async def _again_and_again(self, work: Callable[[], Awaitable[None]], pause: Callable[[], float]) -> None:
-        while True:
-            try:
-                await work()
-            except Exception:
-                _log.exception("a round failed; it goes on")
-                await asyncio.sleep(PAUSE_SECONDS)
-            await asyncio.sleep(pause())
 
     async def _membership_round(self) -> None:
         await self.membership.round()
@@ -142,15 +125,7 @@ class Replicator:
             self._links.pop(key)[1].cancel()
         for key in sorted(wanted - self._links.keys()):
             link = Link(key, self, asyncio.sleep)
-            self._links[key] = (link, asyncio.create_task(self._guarded(link)))
-
-    async def _guarded(self, link: Link) -> None:
-        while True:
-            try:
-                await link.run()
-            except Exception:
-                _log.exception("a link failed; it goes on")
-                await asyncio.sleep(PAUSE_SECONDS)
+            self._links[key] = (link, self._tasks.restarting("region_link", link.run))
 
     # --- callbacks for components ---
 

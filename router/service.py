@@ -7,6 +7,7 @@ import contextlib
 import ipaddress
 import os
 from collections.abc import Iterable
+from functools import partial
 
 from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.clock import Clock
@@ -17,6 +18,7 @@ from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.sealing import Keyring
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Transport
 from trizone.cluster.wire import common_pb2
 from trizone.router.access.credentials import Credentials, KnownKey
@@ -77,12 +79,11 @@ class Router:
         self.executor = IndexWaitingExecutor(transport, self.catalog, clock, settings)
         known_keys = tuple(known_keys)
         self._file_users = [key.user for key in known_keys]
-        self._policy_watch: asyncio.Task[None] | None = None
+        self._tasks = Tasks()
         self.guard = self._make_guard(keyring, known_keys, clock)
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, REGISTRY)
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
-        self._archive_check: asyncio.Task[None] | None = None
         job_context = JobContext(self.catalog, self.executor, storage, clock, random)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
@@ -124,7 +125,6 @@ class Router:
         self._https = (
             HttpsContext(settings.https_certificate, settings.https_key) if settings.https_certificate else None
         )
-        self._refreshing: asyncio.Task[None] | None = None
         self._listeners: list[Listener] = []
         self.address = ""
 
@@ -166,20 +166,22 @@ class Router:
             await self.catalog.ready()
             await self._fault_agent.start(self.faults.apply)
             self.jobs.start()
-            if shared and (archive := self._storage.archive) is not None:
-                check = self.catalog.archive.check_shared(archive, f"router {self._settings.name}", self._random)
-                self._archive_check = asyncio.create_task(check)
-            self._policy_watch = asyncio.create_task(watch_policies(self.catalog, self._file_users, self._settings))
-            if self._https is not None:
-                self._refreshing = asyncio.create_task(_refresh(self._https))
+            self._start_watches(shared=shared)
             self._listeners = [Listener(each, self._http, self._https) for each in bound]
             sockets.pop_all()
 
+    def _start_watches(self, *, shared: bool) -> None:
+        tasks, catalog, settings = self._tasks, self.catalog, self._settings
+        if shared and (archive := self._storage.archive) is not None:
+            check = partial(catalog.archive.check_shared, archive, f"router {settings.name}", self._random)
+            tasks.restarting("archive_check", check)
+        tasks.restarting("policy_watch", partial(watch_policies, catalog, self._file_users, settings))
+        if self._https is not None:
+            tasks.restarting("https_certificate", partial(_refresh, self._https))
+
     async def stop(self) -> None:
         """Stop accepting requests, finish those in flight, and shut down."""
-        for task in (self._refreshing, self._archive_check, self._policy_watch):
-            if task is not None:
-                task.cancel()
+        self._tasks.cancel()
         for listener in self._listeners:
             listener.close()
         self._listeners = []

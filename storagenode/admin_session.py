@@ -11,6 +11,7 @@ from typing import Protocol
 from trizone.cluster.admin_client import AdminClient, Updates
 from trizone.cluster.clock import Clock
 from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Stream, Transport, TransportError
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.storagenode.reports import NodeState, ReportDelta
@@ -72,14 +73,14 @@ class AdminSession:
     async def _serve(
         self, on_update: Callable[[common_pb2.CatalogUpdate], None], stream: Stream, updates: Updates
     ) -> None:
-        reporter = asyncio.ensure_future(self._report(stream))
-        ticker = asyncio.ensure_future(self._tick())
+        tasks = Tasks()
+        tasks.restarting("report", partial(self._report, stream))
+        tasks.restarting("report_timer", self._tick)
         try:
             async for update in updates:
                 on_update(update)
         finally:
-            reporter.cancel()
-            ticker.cancel()
+            tasks.cancel()
 
     async def _tick(self) -> None:
         while True:
@@ -108,7 +109,5 @@ class AdminSession:
                 await asyncio.sleep(min(PAUSES * (self._clock.boottime() - began), PAUSE_MAX))
         except TransportError as error:
             _log.debug("the session with auto-admin ended: %s", error)
-        except Exception:
-            _log.exception("a report failed; the next session tells all again")
         finally:
             stream.close()  # else auto-admin would wait for the next report

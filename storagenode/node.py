@@ -25,6 +25,7 @@ from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import NodePlace, Topology
 from trizone.cluster.transport import Handlers, Server, Transport
 from trizone.replication.timing import Timing
@@ -82,7 +83,6 @@ from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import marks
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores
-from trizone.storagenode.tasks import Tasks
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.scrub import Scrub
@@ -104,10 +104,6 @@ class Seams:
     log_executor: BlockingExecutor
     executor: BlockingExecutor
     cpu: Callable[[], CpuUse] = CpuUse
-
-
-class _Stopped(Exception):  # noqa: N818
-    """Ends `run` after a clean stop."""
 
 
 class StorageNode:
@@ -184,24 +180,26 @@ class StorageNode:
         _log.info("node %s starts with %d replicas (last run: %s)", settings.name, len(recovered.replicas), stop.value)
 
     async def run(self) -> None:
-        """Serve until `stop`. Raises an ExceptionGroup if an essential task fails."""
+        """Serve until `stop`. Raises the error of an essential task."""
         try:
-            async with asyncio.TaskGroup() as group:
-                self.tasks.group = group
-                for loop in self._loops:
-                    group.create_task(loop())
-                self._catalog_follower.follow(self.topology.full())
-                for hosted in self.replicas:
-                    if hosted.partition.split is not None:
-                        self._events.sealed(hosted)
-                await self._stopping.wait()
-                await self.elections.hand_over_all()
-                await self.flusher.stop()
-                raise _Stopped
-        except* _Stopped:
+            for loop in self._loops:
+                self.tasks.essential(loop())
+            self._catalog_follower.follow(self.topology.full())
+            for hosted in self.replicas:
+                if hosted.partition.split is not None:
+                    self._events.sealed(hosted)
+            self.tasks.essential(self._stop_when_asked())
+            await self.tasks.wait()
             await self._close()
         finally:
+            await self.tasks.stop()
             self.calls.abandon()
+
+    async def _stop_when_asked(self) -> None:
+        await self._stopping.wait()
+        await self.elections.hand_over_all()
+        await self.flusher.stop()
+        self.tasks.cancel()
 
     async def _become_steady(self) -> None:
         await asyncio.sleep(marks.STEADY_SECONDS)

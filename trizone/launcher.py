@@ -24,6 +24,7 @@ from trizone.access import access_of
 from trizone.cluster.ids import cluster_id
 from trizone.cluster.image import START_VARIABLE
 from trizone.cluster.random_source import SystemRandom
+from trizone.cluster.tasks import Tasks
 from trizone.composition import (
     REPLICATOR,
     ProcessSpec,
@@ -258,7 +259,8 @@ class Launcher:
     async def serve(self) -> int:
         """Like `run`, but the caller handles signals. Raises CommandError."""
         logs = [LogTail(child.command.name, child.command.log, say) for child in self._children.values()]
-        tails = asyncio.create_task(follow([*logs, LogTail("launcher", self._log, lambda _: None)]))
+        logs.append(LogTail("launcher", self._log, lambda _: None))
+        tails = Tasks().restarting("log_tail", lambda: follow(logs))
         self._record("info", f"starting at {self.endpoint}")
         tasks = [asyncio.create_task(self._keep(child)) for child in self._children.values()]
         nodes = {name: child for name, child in self._children.items() if child.command.spare}
@@ -296,7 +298,11 @@ class Launcher:
 
     async def _keep(self, child: Child) -> None:
         """Supervise a child. Unusable settings end the whole run, because the user has to fix them."""
-        await child.run()
+        try:
+            await child.run()
+        except Exception:
+            self._stop.set()
+            raise
         if child.failure:
             self._stop.set()
 
@@ -305,7 +311,7 @@ class Launcher:
         waiting = list(self._run.processes)
         ready = asyncio.create_task(wait_until_ready(tuple(waiting), waiting, self._is_unfit))
         stop = asyncio.create_task(self._stop.wait())
-        leaving_out = asyncio.create_task(self._leave_out_removed(waiting))
+        leaving_out = Tasks().restarting("removed_nodes", lambda: self._leave_out_removed(waiting))
         try:
             while not ready.done() and not stop.done():
                 done, _ = await asyncio.wait((ready, stop), timeout=PATIENCE_S, return_when=asyncio.FIRST_COMPLETED)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -24,6 +26,7 @@ from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, Memory
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
 from trizone.cluster.splits import SplitDetail
+from trizone.cluster.tasks import Tasks, start
 from trizone.composition import zones_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
@@ -38,8 +41,12 @@ from trizone.throttle_switch import set_table_switch
 
 PAUSE_S = 0.002
 CATALOG_S = 3.0
+RESTART_S = 0.5
+"""How long a service stays down after an essential task failed, as a process does until the launcher restarts it."""
 SEGMENT_BYTES = 4 << 20
 """Smaller than a real node's: a test writes little and wants to start at once."""
+
+_log = logging.getLogger(__name__)
 
 
 class Services:
@@ -78,6 +85,8 @@ class Services:
         self._random = SystemRandom()
         self._cluster_id = cluster_id(self._random)
         self._stack = AsyncExitStack()
+        self._tasks = Tasks()
+        self._turn = asyncio.Lock()  # faults and failures both stop and start nodes
         self._faults = FaultController(self._cluster_id, self._clock, self._supervise)
         self._killed: frozenset[str] = frozenset()
         self._admin_addresses = _admin_addresses(self._cluster_id, auto_admins)
@@ -89,8 +98,9 @@ class Services:
     async def __aenter__(self) -> Self:
         """Start all services. Raises any startup error."""
         async with AsyncExitStack() as stack:
+            stack.push_async_callback(self._tasks.stop)
             for address in self._admin_addresses:
-                self.auto_admins.append(await self._start_auto_admin(stack, address))
+                await self._start_auto_admin(stack, address)
             for zone in zones_of(self._region):
                 self.nodes.append(await self._start_node(zone))
                 stack.push_async_callback(self.kill, self.nodes[-1].settings.name)
@@ -106,6 +116,7 @@ class Services:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Stop all services in reverse order."""
+        await self._tasks.stop()
         await self._faults.close()
         await self._stack.aclose()
 
@@ -159,8 +170,20 @@ class Services:
     async def _supervise(self, nodes: StoppedNodes) -> None:
         """Follow the faults. A frozen node keeps running here, while the transports hold all its messages."""
         before, self._killed = self._killed, nodes.killed
-        for name in sorted(before ^ nodes.killed):
-            await (self.restart(name) if name in before else self.kill(name))
+        async with self._turn:
+            for name in sorted(before ^ nodes.killed):
+                await (self.restart(name) if name in before else self.kill(name))
+
+    async def _restart_if_it_fails(self, name: str, running: asyncio.Task[Exception | None]) -> None:
+        await asyncio.wait([running])
+        if running.cancelled() or running.result() is None:
+            return
+        _log.error("storage node %s failed, and starts again", name, exc_info=running.result())
+        async with self._turn:
+            await self.kill(name)
+            await asyncio.sleep(RESTART_S)
+            if name not in self._killed and name not in self._running:
+                await self.restart(name)
 
     def _index_of(self, name: str) -> int:
         names = [node.settings.name for node in self.nodes]
@@ -183,7 +206,7 @@ class Services:
         """The member of auto-admin that leads; the first one while none does."""
         return next((member for member in self.auto_admins if member.serving), self.auto_admins[0])
 
-    async def _start_auto_admin(self, stack: AsyncExitStack, address: str) -> AutoAdmin:
+    async def _start_auto_admin(self, stack: AsyncExitStack, address: str) -> None:
         settings = AutoAdminSettings(
             cluster_id=self._cluster_id,
             region=self._region,
@@ -194,10 +217,24 @@ class Services:
             **self._admin_settings,
         )
         transport, executor = self._transport(stack), self._executor(stack, "auto-admin")
-        auto_admin = AutoAdmin(settings, MemoryState(), transport, executor, self._clock, self._random)
-        await auto_admin.start(self._faults.handlers)
-        stack.push_async_callback(auto_admin.stop)
-        return auto_admin
+        make = partial(AutoAdmin, settings, MemoryState(), transport, executor, self._clock, self._random)
+        members, index = self.auto_admins, len(self.auto_admins)
+        members.append(make())
+        stack.push_async_callback(lambda: members[index].stop())
+        await members[index].start(self._faults.handlers)
+
+        async def restart_if_it_fails() -> None:
+            while True:
+                try:
+                    return await members[index].run()
+                except Exception:
+                    _log.exception("auto-admin failed, and starts again")
+                await members[index].stop()
+                await asyncio.sleep(RESTART_S)
+                members[index] = make()
+                await members[index].start(self._faults.handlers)
+
+        self._tasks.restarting("auto_admin", restart_if_it_fails)
 
     async def _start_node(self, zone: str, address: str = "127.0.0.1:0") -> StorageNode:
         async with AsyncExitStack() as stack:
@@ -230,7 +267,8 @@ class Services:
         )
         node = StorageNode(settings, seams)
         await node.start()
-        running = asyncio.create_task(node.run())
+        running = start(node.run)
+        self._tasks.restarting("storage_node", partial(self._restart_if_it_fails, settings.name, running))
         stack.push_async_callback(_kill, node, running, self._network.server(node.address), seams)
         stack.push_async_callback(faults.stop)
         await faults.start(NodeFaults(node).apply)
@@ -287,7 +325,7 @@ def _knows_leader(member: AutoAdmin) -> bool:
     return member.serving or member.member.leader > 0
 
 
-async def _kill(node: StorageNode, running: asyncio.Task[None], server: MemoryServer, seams: Seams) -> None:
+async def _kill(node: StorageNode, running: asyncio.Task[Any], server: MemoryServer, seams: Seams) -> None:
     """Stop as a killed process would. The threads end first: they must not use a file that is closed."""
     running.cancel()
     await server.crash()

@@ -19,6 +19,7 @@ from trizone.cluster.archive.folder import root_prefix
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.random_source import RandomSource
+from trizone.cluster.tasks import Tasks
 
 TICK_S: Final = 1.0
 COPY_AGAIN_S: Final = 600.0
@@ -38,6 +39,7 @@ class Archiver:
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._woken = asyncio.Event()
         self._copy: CatalogCopy | None = None
+        self._supervised = Tasks()
         self._problem = ""
         self._began = context.clock.wall()
         self.tables: dict[int, TableArchiver] = {}
@@ -56,9 +58,7 @@ class Archiver:
                     async with asyncio.timeout(TICK_S):
                         await self._woken.wait()
         finally:
-            for task in self._tasks.values():
-                task.cancel()
-            await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+            await self._supervised.stop()
 
     async def _attempt(self) -> None:
         try:
@@ -84,7 +84,7 @@ class Archiver:
             del self._tasks[table], self.tables[table]
         for table in sorted({*context.needs(), *stored} - self.tables.keys()):
             self.tables[table] = TableArchiver(table, self._claim, context)
-            self._tasks[table] = asyncio.create_task(self.tables[table].run())
+            self._tasks[table] = self._supervised.restarting("table_archiver", self.tables[table].run)
         await self._copy_catalog(self._claim)
 
     async def _copy_catalog(self, claim: FolderClaim) -> None:

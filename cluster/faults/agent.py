@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from typing import Final
@@ -16,12 +15,11 @@ from trizone.cluster.faults.messages import AddFault, ClearFaults, CountHit, Fau
 from trizone.cluster.faults.model import FaultError, FaultStatus
 from trizone.cluster.faults.network import GatedTransport
 from trizone.cluster.settings import ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Transport, TransportError
 
 RECONNECT_SECONDS: Final = 0.25
 START_SECONDS: Final = 2.0
-
-_log = logging.getLogger(__name__)
 
 
 class FaultAgent:
@@ -43,21 +41,19 @@ class FaultAgent:
         self._state = FaultState()
         self._listener: Callable[[FaultState], Awaitable[None]] | None = None
         self._tried = asyncio.Event()
-        self._task: asyncio.Task[None] | None = None
+        self._tasks = Tasks()
 
     async def start(self, listener: Callable[[FaultState], Awaitable[None]] | None = None) -> None:
         """Follow the controller; returns after the first attempt. `listener` puts each state into effect."""
         if self.allowed:
             self._listener = listener
-            self._task = asyncio.create_task(self._run())
+            self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_SECONDS)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._tried.wait(), START_SECONDS)
 
     async def stop(self) -> None:
         """Stop following."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+        await self._tasks.stop()
 
     async def command(
         self, action: AddFault | ListFaults | ClearFaults | CountHit, seconds: float
@@ -75,16 +71,16 @@ class FaultAgent:
             raise FaultError(reply.error)
         return reply.faults
 
-    async def _run(self) -> None:
-        while True:
-            try:
-                await self._watch()
-            except TransportError:
-                pass
-            except Exception:
-                _log.exception("the faults cannot be put into effect")
+    async def _follow(self) -> None:
+        """Apply the controller's faults, and end them when the connection ends."""
+        try:
+            await self._watch()
+        except TransportError:
+            pass
+        except Exception:
             await self._apply(FaultState())
-            await asyncio.sleep(RECONNECT_SECONDS)
+            raise
+        await self._apply(FaultState())
 
     async def _watch(self) -> None:
         with closing(await self._direct.open_stream(self._controller, messages.WATCH)) as stream:

@@ -13,6 +13,7 @@ from trizone.cluster.archive.records import RESTORE, Restore
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.tasks import read_ahead
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
@@ -22,7 +23,6 @@ from trizone.router.jobs.bulk_writes import BulkWrite, write_all
 from trizone.router.jobs.new_table import create_table, open_table
 from trizone.router.jobs.run import JobContext, JobRun
 from trizone.router.jobs.table_scan import fraction_at
-from trizone.router.jobs.tasks import read_ahead
 
 RESTORE_MIN_S = 1.0
 """Clients expect a restore to be in progress right after the call."""

@@ -10,16 +10,16 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStoreError, StoreUnavailableError
+from trizone.cluster.tasks import Tasks, start, stop, unwrap
 from trizone.dynamo.errors import ApiError
 from trizone.router.jobs.run import SAVE_TIMEOUT_S, ClaimLostError, JobContext, JobFailedError, JobRun, Worker
-from trizone.router.jobs.tasks import start, stop, unwrap
 
 HEARTBEAT_S: Final = 1.0
 TAKEOVER_S: Final = HEARTBEAT_S + SAVE_TIMEOUT_S + 3.0
@@ -44,7 +44,7 @@ class JobRunner:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._runs: dict[str, JobRun] = {}
         self._seen: dict[str, tuple[Job, float]] = {}
-        self._watch: asyncio.Task[None] | None = None
+        self._supervised = Tasks()
 
     @cached_property
     def _owner(self) -> str:
@@ -52,13 +52,13 @@ class JobRunner:
 
     def start(self) -> None:
         """Watch the catalog for jobs."""
-        self._watch = asyncio.create_task(self._watch_catalog())
+        self._supervised.restarting("job_watch", self._watch_catalog)
 
     async def close(self) -> None:
         """Stop working, and release the jobs so that other routers continue at once."""
         runs = list(self._runs.values())
         self._workers = {}
-        await stop(*filter(None, [self._watch]), *self._tasks.values())
+        await self._supervised.stop()
         for run in runs:
             run.job = replace(run.job, owner="", attempts=0)
         with contextlib.suppress(TimeoutError):
@@ -82,7 +82,13 @@ class JobRunner:
         for job_id, (job, since) in sorted(self._seen.items(), key=lambda each: each[1][0].started):
             free = job.owner in ("", self._owner) or now - since > TAKEOVER_S
             if free and job_id not in self._tasks and (len(self._tasks) < JOBS_AT_ONCE or job.cancelling):
-                self._tasks[job_id] = asyncio.create_task(self._own(job_id, job))
+                self._tasks[job_id] = self._supervised.restarting("job", partial(self._own, job_id, job))
+                self._tasks[job_id].add_done_callback(partial(self._ended, job_id))
+
+    def _ended(self, job_id: str, task: asyncio.Task[None]) -> None:
+        del self._tasks[job_id]
+        if not task.cancelled():
+            self._claim_free_jobs()
 
     async def _own(self, job_id: str, seen: Job) -> None:
         def claim(job: Job | None) -> Job | None:
@@ -102,9 +108,7 @@ class JobRunner:
             _log.debug("job %s is not claimed: auto-admin is down, or another router has it", job_id)
             await asyncio.sleep(HEARTBEAT_S)
         finally:
-            del self._tasks[job_id]
             self._runs.pop(job_id, None)
-        self._claim_free_jobs()
 
 
 async def _run_to_end(run: JobRun, worker: Worker) -> None:

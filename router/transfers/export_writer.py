@@ -19,10 +19,10 @@ from isal import isal_zlib
 from trizone.cluster.clock import Clock
 from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
 from trizone.cluster.random_source import RandomSource
+from trizone.cluster.tasks import read_ahead
 from trizone.router.formats.export_lines import Records, export_lines
 from trizone.router.formats.manifests import FILES, DataFile, Export, data_files, manifests
 from trizone.router.jobs.table_scan import RecordPage
-from trizone.router.jobs.tasks import read_ahead
 
 FILE_BYTES = 16 << 20
 """A data file ends once it has this much text. It is held in memory, compressed, until then."""

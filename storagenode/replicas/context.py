@@ -7,6 +7,7 @@ from typing import Protocol, TypeVar
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.tasks import Tasks
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt
@@ -17,7 +18,6 @@ from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage.store import Store
-from trizone.storagenode.tasks import Tasks
 
 Hosted = TypeVar("Hosted", contravariant=True)
 """The class of the replicas, which depends on this module."""

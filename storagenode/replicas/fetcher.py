@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from trizone.cluster.tasks import Tasks
 from trizone.replication.effects import Fetch
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
-from trizone.storagenode.tasks import Tasks
 
 READ_AGAIN_SECONDS = 0.5
 """The pause after a failed read."""
@@ -29,7 +29,7 @@ class EntryFetcher:
 
     def fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
         """Start the read."""
-        self._tasks.start(self._fetch(link, hosted, fetch))
+        self._tasks.essential(self._fetch(link, hosted, fetch))
 
     async def _fetch(self, link: PeerLink, hosted: HostedReplica, fetch: Fetch) -> None:
         try:

@@ -222,7 +222,7 @@ class HostedReplica:
         if effects.role_changed:
             self._role_changed()
         if effects.load is not None:
-            context.tasks.start(self._load(*effects.load))
+            context.tasks.essential(self._load(*effects.load))
         if effects.install is not None:
             events.install(self)
         if self.replica.role == "leader" and self.replica.commit != self._commit_told:
@@ -271,7 +271,7 @@ class HostedReplica:
         if isinstance(error, StoreBroken):
             self.events.damaged(self, f"its store cannot be written ({error})", hidden=True)
         elif isinstance(error, StoreFull):
-            self._context.tasks.start(self.applying.resume_after(RETRY_SECONDS))
+            self._context.tasks.essential(self.applying.resume_after(RETRY_SECONDS))
         else:
             self.events.apply_later(self, soon=True)  # the applier hits the same error and stops the node
 

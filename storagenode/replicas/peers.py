@@ -9,6 +9,7 @@ from random import Random
 from trizone.cluster import convert
 from trizone.cluster.clock import Clock
 from trizone.cluster.sender import Sender
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import NodePlace
 from trizone.cluster.transport import Stream, Transport
 from trizone.cluster.wire import replication_pb2
@@ -24,7 +25,6 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
-from trizone.storagenode.tasks import Tasks
 
 INCARNATION_SHIFT = 32
 EARLY_VOTES_MAX = 1024
@@ -103,7 +103,7 @@ class Peers:
         self._timing = timing
         self._random = random
         self._links: dict[int, PeerLink] = {}
-        self._running: dict[int, asyncio.Task[None] | None] = {}
+        self._running: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
         self._early_votes: dict[int, list[Message]] = {}
@@ -123,7 +123,7 @@ class Peers:
             self.follows[place.id] = FollowerBeats(self._timing, self._random)
         link = PeerLink(self, self._clock, self._transport, place.id, place.address, self.leads[place.id])
         self._links[place.id] = link
-        self._running[place.id] = self._tasks.start(link.run())
+        self._running[place.id] = self._tasks.essential(link.run())
 
     def forget(self, node: int) -> None:
         """Close the link to this node. Lease promises in both directions are kept."""

@@ -154,10 +154,10 @@ class Replicas:
             return
         if hosted is not None and _is_to_go(hosted, partition, place):
             self._changing[partition.id] = hosted.replica.replica
-            self._context.tasks.start(self._drop(hosted))
+            self._context.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
-            self._context.tasks.start(self._open(partition, place, topology))
+            self._context.tasks.essential(self._open(partition, place, topology))
 
     def follow_again(self, partitions: Iterable[int]) -> None:
         """As `follow`, with the newest records of these partitions."""

@@ -7,6 +7,7 @@ from functools import partial
 from itertools import chain
 
 from trizone.cluster.requests.older_writes import requests_of
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -17,7 +18,6 @@ from trizone.storagenode.serving.separate_writes import SeparateWrites
 from trizone.storagenode.serving.writes import WAITING_MAX, WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.store import StoreBroken
-from trizone.storagenode.tasks import Tasks
 
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.codec import CorruptItem
@@ -19,7 +20,6 @@ from trizone.storagenode.serving.refusals import found_damaged, refuse_again
 from trizone.storagenode.state import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.storage.store import StoreBroken
-from trizone.storagenode.tasks import Tasks
 
 Refusal = common_pb2.Refusal
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
@@ -145,7 +145,7 @@ class ReadHandler:
         """Run `work` in slices until it has answered the request. Strong reads recheck the lease for each slice."""
         if not work():
             until = self._clock.boottime() + deadline_ms / 1000
-            self._tasks.start(self._go_on(hosted, work, until, responder))
+            self._tasks.essential(self._go_on(hosted, work, until, responder))
 
     async def _go_on(self, hosted: HostedReplica, work: Callable[[], bool], until: float, responder: Responder) -> None:
         finished = False

@@ -7,10 +7,10 @@ from functools import partial
 from typing import TypeAlias
 
 from trizone.cluster.requests.writes import single_requests
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.pending_answers import WriteResult
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.tasks import Tasks
 
 Handle: TypeAlias = Callable[[storage_pb2.Request, Responder], bool]
 """Answers a single write, or queues its entry and returns True."""
@@ -76,7 +76,7 @@ class SeparateWrites:
         if len(results) == len(self._singles):
             self._responder.write(storage_pb2.TransactReply(results=[results[each] for each in sorted(results)]))
         elif index == 0:
-            self._tasks.start(self._handle_others())  # not inline: the replica may be in the middle of a commit
+            self._tasks.essential(self._handle_others())  # not inline: the replica may be in the middle of a commit
 
 
 class _MemberResponder(Responder):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
@@ -17,7 +18,6 @@ from trizone.storagenode.state import commands
 from trizone.storagenode.state.decisions import Separately, failure
 from trizone.storagenode.state.deduplication import reply_from
 from trizone.storagenode.state.partition import Propose, Repeat
-from trizone.storagenode.tasks import Tasks
 
 Refusal = common_pb2.Refusal
 WAITING_MAX = 20_000
@@ -65,7 +65,7 @@ class WriteHandler:
             return decision
         if isinstance(decision, Repeat):
             operation_id = decision.operation_id or request.operation_id
-            self._tasks.start(self._repeat(hosted, decision.position, operation_id, responder))
+            self._tasks.essential(self._repeat(hosted, decision.position, operation_id, responder))
             return False
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False

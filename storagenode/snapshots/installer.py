@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Transport, TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import Membership
@@ -25,7 +26,6 @@ from trizone.storagenode.snapshots.manifest import Manifest, decode_manifest
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.store import Restoration, StoreError
-from trizone.storagenode.tasks import Tasks
 
 CALL_SECONDS: Final = 5.0
 AGAIN_SECONDS: Final = 0.5
@@ -92,7 +92,7 @@ class Installer:
             self._busy.add(hosted.partition_id)
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
-            self._tasks.start(self._install_and_retry(hosted))
+            self._tasks.essential(self._install_and_retry(hosted))
 
     async def mend(self, hosted: HostedReplica, source: int) -> bool:
         """Replace a damaged replica's state with that of a given replica, which need not lead.

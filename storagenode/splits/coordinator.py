@@ -10,6 +10,7 @@ from typing import Final
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import split_to_wire
 from trizone.cluster.key_range import Split
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import PartitionState, Topology
 from trizone.cluster.wire.node_pb2 import SplitReport
 from trizone.cluster.wire.replication_pb2 import SplitReply
@@ -24,7 +25,6 @@ from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state.lineage import Founder, SealCommand, encode_seal
 from trizone.storagenode.storage.errors import StoreBroken
-from trizone.storagenode.tasks import Tasks
 
 POLL_SECONDS: Final = 0.05
 WAIT_SECONDS: Final = 0.5
@@ -65,7 +65,7 @@ class SplitCoordinator:
         """The replica's role, state or catalog record has changed."""
         if hosted not in self._running and self._has_work(hosted):
             self._running.add(hosted)
-            self._tasks.start(self._run(hosted))
+            self._tasks.essential(self._run(hosted))
 
     def _has_work(self, hosted: HostedReplica) -> bool:
         return hosted.replica.role == "leader" and (hosted.partition.split or self._order(hosted)) is not None

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.key_range import KeyRange, Split
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.directory import ReplicaDirectory
@@ -14,7 +15,6 @@ from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.live_copy import is_intact
 from trizone.storagenode.splits.participant import COPIES, Participant
-from trizone.storagenode.tasks import Tasks
 
 METHOD: Final = "Peer/Split"
 
@@ -41,7 +41,7 @@ class Participants:
         """The replica's participant, which starts if it does not run."""
         if hosted not in self._running:
             self._running[hosted] = self._create(hosted)
-            self._tasks.start(self._run(self._running[hosted]))
+            self._tasks.essential(self._run(self._running[hosted]))
         return self._running[hosted]
 
     async def _run(self, participant: Participant) -> None:

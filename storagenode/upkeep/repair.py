@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.tasks import Tasks
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.log.node_log import NodeLog
@@ -24,7 +25,6 @@ from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Restoration, StoreError, Stores
-from trizone.storagenode.tasks import Tasks
 
 HAND_OVER_SECONDS: Final = 2.0
 """How long to wait for another replica to take over."""
@@ -86,7 +86,7 @@ class Repairs:
         if not hosted.dropped and hosted.partition_id not in self._busy:
             self._busy.add(hosted.partition_id)
             _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, reason)
-            self._tasks.start(self._repair(hosted))
+            self._tasks.essential(self._repair(hosted))
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Committed entries are unreadable: fetch the state from a replica that has applied them."""

@@ -17,11 +17,11 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.settlement import finish, settle
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import ApiError
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.tasks import Tasks
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
 SWEEP_SECONDS = 0.25
@@ -91,7 +91,7 @@ class Settling:
             work.close()
             return
         self._under_way.add(key)
-        self._tasks.start(self._guarded(key, work))
+        self._tasks.essential(self._guarded(key, work))
 
     async def _guarded(self, key: tuple[int, bytes], work: Coroutine[Any, Any, None]) -> None:
         try:

@@ -371,7 +371,7 @@ def drop_by_absence() -> Iterator[None]:
             named = {partition.id for partition in change.partitions}
             for hosted in self._replicas:
                 if hosted.partition_id not in named:
-                    hosted._context.tasks.start(self._registry._drop(hosted))
+                    hosted._context.tasks.essential(self._registry._drop(hosted))
 
         return follow
 

@@ -105,7 +105,7 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
     await server.stop()
     assert sessions[0] == [(False, {1: 0, 2: 0}, [])]
     assert sessions[1][0] == (False, {1: 0, 2: 0}, [])
-    assert "a report failed" in caplog.text
+    assert "the task report failed" in caplog.text
 
 
 @pytest.mark.parametrize(("less", "is_news"), [(1, False), (DISK_STEP, True)])

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from trizone.cluster.tasks import Tasks
 from trizone.replication.effects import Fetch
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -15,7 +16,6 @@ from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed, LogUnreadable
 from trizone.storagenode.replicas.fetcher import READ_AGAIN_SECONDS, EntryFetcher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
-from trizone.storagenode.tasks import Tasks
 
 ENTRIES = (Entry(1, 25, b"x", NORMAL),)
 

@@ -1,8 +1,7 @@
-"""A storage node that is stopping: answers still come in, and begin nothing any more."""
+"""The last sync of a storage node that is stopping."""
 
 from __future__ import annotations
 
-import asyncio
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -11,40 +10,6 @@ import pytest
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.store import StoreBroken, StoreFull
-from trizone.storagenode.tasks import Tasks
-
-
-class _Stop(Exception):  # noqa: N818
-    pass
-
-
-async def test_nothing_begins_once_the_node_stops() -> None:
-    begun: list[str] = []
-
-    async def work(name: str) -> None:
-        begun.append(name)
-
-    async def run() -> None:
-        """As `StorageNode.run`, with one task that an answer comes to while it is cancelled."""
-        async with asyncio.TaskGroup() as group:
-            tasks.group = group
-            tasks.start(work("before"))
-            group.create_task(late())
-            await asyncio.sleep(0)
-            raise _Stop
-
-    async def late() -> None:
-        try:
-            await asyncio.Event().wait()
-        finally:
-            assert tasks.start(work("while it stops")) is None
-
-    tasks = Tasks()
-    with pytest.raises(ExceptionGroup) as raised:
-        await run()
-    assert [type(error) for error in raised.value.exceptions] == [_Stop]
-    assert tasks.start(work("after")) is None
-    assert begun == ["before"]
 
 
 def replicas_with_a_failing_sync(stores, error):

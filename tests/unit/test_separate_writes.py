@@ -1,11 +1,11 @@
 """Writes that are handled one by one get their own outcomes, and every request gets exactly one reply."""
 
 import asyncio
+from types import SimpleNamespace
 
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.separate_writes import SeparateWrites
-from trizone.storagenode.tasks import Tasks
 
 DONE = storage_pb2.WriteReply(new_size=1)
 FAILED = storage_pb2.Failure(type="TransactionConflictException")
@@ -38,8 +38,9 @@ async def replies_to(*outcomes, group):
             responder, outcome = queued.pop()
             (responder.refuse if outcome is REFUSED else responder.write)(outcome)
 
-    async with asyncio.TaskGroup() as tasks:
-        assert SeparateWrites(request, Responder(connection, request), handle, propose, Tasks(tasks)).start()
+    async with asyncio.TaskGroup() as group:
+        tasks = SimpleNamespace(essential=group.create_task)
+        assert SeparateWrites(request, Responder(connection, request), handle, propose, tasks).start()
         propose()
     return connection.replies
 

@@ -17,6 +17,7 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -31,7 +32,6 @@ from trizone.storagenode.snapshots.source import METHOD, SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.memory_store import MemoryStores
-from trizone.storagenode.tasks import Tasks
 
 PARTITION, REPLICA, LEADER = 7, 901, 902
 SOURCE_NODE, NODE = 1, 2

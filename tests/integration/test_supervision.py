@@ -1,0 +1,173 @@
+"""An error inside any loop of a service restarts that loop, or stops the service, which then starts again."""
+
+from __future__ import annotations
+
+import asyncio
+import pkgutil
+from collections import defaultdict
+from collections.abc import Callable
+
+import boto3
+import pytest
+
+from trizone import services
+from trizone.cluster import tasks
+from trizone.cluster.memory_transport import MemoryNetwork
+from trizone.services import Services
+
+RESTARTING = {
+    "router.jobs.runner.JobRunner._watch_catalog": "job_watch",
+    "router.service.watch_policies": "policy_watch",
+    "cluster.catalog_client.CatalogClient._follow": "catalog_watch",
+    "cluster.faults.agent.FaultAgent._watch": "fault_agent",
+    "autoadmin.follower.Follower.run": "catalog_push",
+    "storagenode.admin_session.AdminSession._report": "report",
+    "storagenode.admin_session.AdminSession._tick": "report_timer",
+}
+OF_AUTO_ADMIN = (
+    "autoadmin.executor.Control.run",
+    "autoadmin.levels.Levels.run",
+    "autoadmin.service.run_periodically",
+    "autoadmin.archive.service.ArchiveService.run",
+    "autoadmin.gathering.Gathering._run_beats",
+    "autoadmin.member.AdminMember._run_deadlines",
+    "autoadmin.replicated_log.ReplicatedLog.run",
+)
+
+
+class BugError(Exception):
+    pass
+
+
+class Loops:
+    """Raises an error inside a running loop, at the point where it waits."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, *names: str) -> None:
+        self.running: dict[str, list[asyncio.Task]] = defaultdict(list)
+        self._doomed: set[asyncio.Task] = set()
+        monkeypatch.setattr(services, "RESTART_S", 0)
+        monkeypatch.setattr(tasks, "PAUSE_MIN_S", 0.001)
+        for name in names:
+            monkeypatch.setattr(f"trizone.{name}", self.watched(name, pkgutil.resolve_name(f"trizone.{name}")))
+
+    def watched(self, name: str, loop: Callable) -> Callable:
+        async def run(*arguments):
+            self.running[name].append(task := asyncio.current_task())
+            try:
+                return await loop(*arguments)
+            except asyncio.CancelledError:
+                if task not in self._doomed:
+                    raise
+                self._doomed.remove(task)
+                task.uncancel()
+                raise BugError(name) from None
+            finally:
+                self.running[name].remove(task)
+
+        return run
+
+    async def fail(self, name: str) -> None:
+        """Return once the loop has failed and as many of its kind run as before."""
+        await until(lambda: self.running[name])
+        count, task = len(self.running[name]), self.running[name][0]
+        self._doomed.add(task)
+        task.cancel()
+        await until(lambda: not self._doomed and len(self.running[name]) >= count)
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(20):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.005)
+
+
+async def assert_serves(cluster: Services) -> None:
+    def use() -> dict:
+        client = boto3.client(
+            "dynamodb",
+            endpoint_url=f"http://{cluster.router.address}",
+            region_name="us-east-1",
+            aws_access_key_id="any",
+            aws_secret_access_key="any",
+        )
+        client.create_table(
+            TableName="after",
+            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+        )
+        client.get_waiter("table_exists").wait(TableName="after", WaiterConfig={"Delay": 0.05, "MaxAttempts": 400})
+        client.put_item(TableName="after", Item={"id": {"S": "a"}})
+        return client.get_item(TableName="after", Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"]
+
+    await until(lambda: cluster.auto_admin.live_nodes == 3)
+    assert await asyncio.to_thread(use) == {"id": {"S": "a"}}
+
+
+async def test_restarting_loops_are_counted_and_run_again(tmp_path, monkeypatch):
+    loops = Loops(monkeypatch, *RESTARTING)
+    async with Services("us-east-1", tmp_path) as cluster:
+        before = [*cluster.nodes, cluster.auto_admin]
+        for name, label in RESTARTING.items():
+            restarts = tasks.RESTARTS[label]
+            await loops.fail(name)
+            assert tasks.RESTARTS[label] == restarts + 1, name
+        await assert_serves(cluster)
+        assert [*cluster.nodes, cluster.auto_admin] == before
+
+
+@pytest.mark.parametrize(
+    ("name", "label"),
+    [
+        ("replicator.service.Replicator._membership_round", "region_membership"),
+        ("replicator.horizon.Horizon.round", "region_horizon"),
+        ("replicator.service.Replicator._scrub", "region_scrub"),
+    ],
+)
+async def test_a_replicators_round_runs_again(tmp_path, monkeypatch, name, label):
+    calls, restarts = [], tasks.RESTARTS[label]
+
+    async def fails_once(_) -> None:
+        calls.append(name)
+        if len(calls) == 1:
+            raise BugError
+
+    monkeypatch.setattr(f"trizone.{name}", fails_once)
+    async with Services("us-east-1", tmp_path, MemoryNetwork(), {"peers": ("eu-west-1=elsewhere:7000",)}):
+        await until(lambda: len(calls) > 1)
+    assert tasks.RESTARTS[label] == restarts + 1
+
+
+async def test_each_loop_of_auto_admin_is_essential(tmp_path, monkeypatch, caplog):
+    loops = Loops(monkeypatch, *OF_AUTO_ADMIN)
+    async with Services("us-east-1", tmp_path) as cluster:
+        for name in OF_AUTO_ADMIN:
+            failed = cluster.auto_admin
+            await loops.fail(name)
+            await until(lambda failed=failed: cluster.auto_admin is not failed and cluster.auto_admin.serving)
+            with pytest.raises(BugError, match=name):
+                await failed.run()
+            assert f"BugError: {name}" in caplog.text
+        await assert_serves(cluster)
+
+
+async def test_each_loop_of_a_storage_node_is_essential(tmp_path, monkeypatch):
+    loops, run = Loops(monkeypatch), services.StorageNode.run
+
+    async def run_watched(node) -> None:
+        if node.settings.zone == "us-east-1a":
+            node._loops = [loops.watched(str(number), loop) for number, loop in enumerate(node._loops)]
+        await run(node)
+
+    monkeypatch.setattr(services.StorageNode, "run", run_watched)
+    async with Services("us-east-1", tmp_path) as cluster:
+        others = cluster.nodes[1:]
+        names = [name for name, running in loops.running.items() if running]
+        assert len(names) > 10
+        for name in names:
+            failed = cluster.nodes[0]
+            await loops.fail(name)
+            await until(lambda failed=failed: cluster.nodes[0] is not failed)
+            assert repr(failed.tasks.error) == f"BugError({name!r})"
+        await assert_serves(cluster)
+        assert cluster.nodes[1:] == others

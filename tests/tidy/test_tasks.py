@@ -1,0 +1,65 @@
+"""Background work starts through `cluster/tasks.py`, so that no task ends unnoticed."""
+
+from __future__ import annotations
+
+import ast
+
+from tests.tidy.sources import PACKAGES, ROOT, python_files, tree
+
+BARE = ("create_task", "ensure_future")
+ALLOWED = {
+    "cluster/tasks.py": "*",
+    # Request paths: the task serves one request or connection, and reports its errors there.
+    "cluster/catalog_client.py": "confirm",
+    "cluster/grpc_transport.py": "start",
+    "cluster/listener.py": "*",
+    "cluster/local_streams.py": "*",
+    "cluster/memory_transport.py": "*",
+    "cluster/requests/executor.py": "*",
+    "cluster/requests/lane.py": "*",
+    "cluster/sender.py": "*",
+    "router/gateway.py": "*",
+    "router/reads/index_wait.py": "*",
+    "router/status_page.py": "*",
+    # A program waits for the first of several things, such as its service and a signal.
+    "cluster/process.py": "until_stopped",
+    "router/__main__.py": "_unless",
+    "storagenode/__main__.py": "serve _started",
+    "trizone/launcher.py": "run serve _start_up",
+    "trizone/regions.py": "_run",
+    "trizone/supervisor.py": "*",
+}
+"""The functions of each file that may start a task themselves."""
+
+
+def _starters(module: ast.Module) -> set[str]:
+    """The functions that start a bare task. A task of an `asyncio.TaskGroup` named `group` fails its owner."""
+    return {
+        function.name
+        for function in ast.walk(module)
+        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef)
+        for node in ast.walk(function)
+        if getattr(node, "attr", getattr(node, "id", "")) in BARE and not ast.unparse(node).startswith("group.")
+    }
+
+
+def test_only_listed_functions_start_bare_tasks() -> None:
+    paths = [path for path in python_files(*PACKAGES) if any(word in (ROOT / path).read_text("utf-8") for word in BARE)]
+    found = {path: names for path in paths if (names := _starters(tree(path)))}
+    unlisted = {
+        path: extra
+        for path, names in found.items()
+        if ALLOWED.get(path) != "*" and (extra := names - set(ALLOWED.get(path, "").split()))
+    }
+    assert not unlisted, "Use Tasks.essential, Tasks.restarting or start from cluster/tasks.py."
+    assert not ALLOWED.keys() - found.keys(), "These files start no task any more: take them off the list."
+
+
+def test_the_check_finds_each_spelling() -> None:
+    source = (
+        "def a(): asyncio.create_task(x)\n"
+        "def b(): asyncio.get_running_loop().create_task(x)\n"
+        "async def c(): ensure_future(x)\n"
+        "def d(): group.create_task(x)\n"
+    )
+    assert _starters(ast.parse(source)) == {"a", "b", "c"}
