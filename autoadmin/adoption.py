@@ -20,7 +20,6 @@ from google.protobuf.message import DecodeError
 from trizone.autoadmin.catalog import Catalog, CatalogChange, adopted
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.member import NotLeader
-from trizone.cluster.clock import Clock
 from trizone.cluster.convert import update_from_wire
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.transport import Transport, TransportError
@@ -37,10 +36,9 @@ _log = logging.getLogger(__name__)
 class Adoption:
     """Watches for copies newer than the catalog, and adopts the newest."""
 
-    def __init__(self, control: Control, transport: Transport, clock: Clock) -> None:
+    def __init__(self, control: Control, transport: Transport) -> None:
         self._control = control
         self._transport = transport
-        self._clock = clock
         self._since: float | None = None
         self._busy = False
         self._copies: dict[int, Topology] = {}
@@ -78,7 +76,7 @@ class Adoption:
     async def _collect(self) -> None:
         """Fetch each copy that is newer than the one already fetched."""
         if self._since is None:
-            self._since = self._clock.boottime()
+            self._since = self._control.now()
             _log.error(
                 "storage nodes hold a newer catalog than auto-admin: its state was lost; adopting the newest copy"
             )
@@ -109,7 +107,7 @@ class Adoption:
             return False
         newest = max(self._copies.values(), key=lambda copy: copy.at)
         all_here = set(newest.nodes) <= set(self._control.view.nodes)
-        return all_here or self._clock.boottime() - self._since >= WAIT_SECONDS
+        return all_here or self._control.now() - self._since >= WAIT_SECONDS
 
     async def _adopt(self, copy: Topology) -> None:
         def make(catalog: Catalog) -> CatalogChange | None:

@@ -22,7 +22,7 @@ from trizone.cluster.topology import (
     ReplicaPlace,
     Topology,
 )
-from trizone.dynamo.errors import ApiError, internal, limit_exceeded, resource_in_use, table_not_found, validation
+from trizone.dynamo.errors import limit_exceeded, resource_in_use, table_not_found, validation
 from trizone.dynamo.regions import readers_of
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.table_tombstones import tombstone_of
@@ -475,9 +475,3 @@ def next_change(
         removed_users=removed_users,
     )
     return CatalogChange(update, catalog.counters)
-
-
-def no_room(live_zones: Collection[str]) -> ApiError:
-    """The answer to a creation while fewer than three zones have a live node; SDKs retry it."""
-    found = ", ".join(sorted(live_zones)) or "none"
-    return internal(f"A table needs live storage nodes in three zones; those with one are: {found}.")

@@ -21,6 +21,7 @@ from trizone.autoadmin.size_limit import SizeLimit
 from trizone.autoadmin.view import View
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import update_to_wire
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.tasks import start, unwrap
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.wire import node_pb2
@@ -35,6 +36,9 @@ CALM_SECONDS, CALM_SECONDS_WITH_SILENCE = 10.0, 2.0
 REPAIR_PAUSES = 10
 """Repair planning takes at most one part in this many of the elapsed time."""
 
+STALL_SECONDS = 1.0
+"""Of one stall of auto-admin, at most this much counts as the silence of others."""
+
 _log = logging.getLogger(__name__)
 
 DEFAULT_RULES = Rules()
@@ -48,7 +52,7 @@ class Control:
 
     def __init__(self, cluster_id: str, clock: Clock, rules: Rules = DEFAULT_RULES, index_delay_s: float = 0.0) -> None:
         self._cluster_id = cluster_id
-        self._clock = clock
+        self.running_time = RunningTime(clock, STALL_SECONDS)
         self._member: AdminMember | None = None
         self._serving = False
         self._role_listeners: list[Callable[[], None]] = []
@@ -74,6 +78,10 @@ class Control:
         """The newest catalog that this member has applied."""
         return self._catalog
 
+    def now(self) -> float:
+        """The time by which silence is measured."""
+        return self.running_time.now()
+
     async def change(self, make: Make) -> Topology:
         """Commit and publish a change, and return the new topology. Cancelling the caller does not interrupt it.
 
@@ -82,15 +90,22 @@ class Control:
         return unwrap(await asyncio.shield(start(lambda: self._change(make))))
 
     async def grow(self, make: Make) -> Topology:
-        """As `change`, for what clients add to the catalog. Raises ApiError if the catalog has no room for it."""
+        """As `change`, for what clients add to the catalog. Raises ApiError if the catalog has no room for it.
+
+        Nothing changes if the caller is cancelled before its turn, since its client has got an error by then.
+        """
+        wanted = True
 
         def limited(catalog: Catalog) -> CatalogChange | None:
-            change = make(catalog)
+            change = make(catalog) if wanted else None
             if change is not None:
                 self._size_limit.check(catalog.topology, change.update)
             return change
 
-        return await self.change(limited)
+        try:
+            return await self.change(limited)
+        finally:
+            wanted = False
 
     def has_room(self) -> bool:
         """Whether the catalog may grow."""
@@ -173,7 +188,7 @@ class Control:
 
     def heard(self, report: node_pb2.Report) -> None:
         """Record a node's report. Unchanged reports trigger planning only periodically, to time out silent nodes."""
-        now = self._clock.boottime()
+        now = self.now()
         self.view = self.view.with_report(report, now)
         if not report.unchanged or now >= min(self._look_by, self._index_delay.next_deadline):
             self._work.set()
@@ -184,14 +199,14 @@ class Control:
 
     def live(self) -> frozenset[int]:
         """Nodes that may be given new replicas now."""
-        return self.view.live(self._clock.boottime())
+        return self.view.live(self.now())
 
     def situation(self, draining: int = 0) -> Situation:
         """The planner's current input, optionally as if the node `draining` were being drained."""
         topology = self.topology
         if (place := topology.nodes.get(draining)) is not None:
             topology = replace(topology, nodes={**topology.nodes, draining: replace(place, draining=True)})
-        return Situation.of(topology, self.view, self._clock.boottime(), self._rules)
+        return Situation.of(topology, self.view, self.now(), self._rules)
 
     # --- publishing changes ---
 
@@ -261,12 +276,12 @@ class Control:
             _log.exception("a planned change could not be made")
 
     def _plan(self) -> list[Action]:
-        now = self._clock.boottime()
+        now = self.now()
         actions = self._index_delay.due(plan_tables(self.topology, self.view), now)
         self._look_by = self._repairs_due
         if now >= self._repairs_due:
             actions += plan_repairs(self.topology, self.view, now, self._rules)
-            after = self._clock.boottime()
+            after = self.now()
             self._repairs_due = after + max(REPAIR_SECONDS, REPAIR_PAUSES * (after - now))
             is_heard = self.view.live(after) >= self.topology.nodes.keys()
             self._look_by = after + (CALM_SECONDS if is_heard else CALM_SECONDS_WITH_SILENCE)

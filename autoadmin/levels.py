@@ -30,7 +30,7 @@ class Levels:
         self._control = control
         self._member = member
         self._adoption = adoption
-        self._now = member.clock.boottime
+        self._now = control.now
         self._reports = LevelReports(self._now())
         self._behind: list[str] = []
         self._refused: set[str] = set()
@@ -89,7 +89,7 @@ class Levels:
             level = seen[node.id].report.supported_level if node.id in live else 0
             self._reports.add_process(f"storage node {node.name}", level, now)
         for peer in self._member.peers:
-            level = peer.supported_level if now - peer.heard_at <= PRESENT_SECONDS else 0
+            level = peer.supported_level if self._member.clock.boottime() - peer.heard_at <= PRESENT_SECONDS else 0
             self._reports.add_process(f"auto-admin {peer.address}", level, now)
         for request in self.watchers.values():
             self.report(request)

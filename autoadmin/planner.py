@@ -15,11 +15,12 @@ from trizone.autoadmin.actions import (
     RemoveNodes,
     Step,
 )
-from trizone.autoadmin.catalog import Placement, no_room
+from trizone.autoadmin.catalog import Placement
 from trizone.autoadmin.plans.balance import plan_balance
 from trizone.autoadmin.plans.leaders import plan_leaders
 from trizone.autoadmin.plans.members import Budget, plan_members
 from trizone.autoadmin.plans.orders import carried_out, plan_orders
+from trizone.autoadmin.plans.room import TooFewZonesError
 from trizone.autoadmin.plans.situation import VOTERS, Leaders, Rules, Situation
 from trizone.autoadmin.view import View
 from trizone.cluster.settings import AutoAdminSettings
@@ -33,11 +34,13 @@ PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
 PARTITION_WRITE_UNITS = 1_000
 PARTITIONS_MIN_PROVISIONED = 3
 
+_Zones = dict[str, list[NodePlace]]
+
 __all__ = ["VOTERS", "Leaders", "Rules", "partition_count", "place_table", "place_tables", "plan", "plan_repairs"]
 
 
 def plan(wanted: Topology, seen: View, now: float, rules: Rules = Rules()) -> list[Action]:  # noqa: B008 - frozen
-    """The next safe steps; empty when there is nothing to do. `now`: seconds of boot time."""
+    """The next safe steps; empty when there is nothing to do. `now` is on the clock of `seen`."""
     return [*plan_tables(wanted, seen), *plan_repairs(wanted, seen, now, rules)]
 
 
@@ -155,21 +158,29 @@ def place_table(topology: Topology, live: Collection[int], count: int, leaders: 
 
 
 def place_tables(
-    topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders
+    topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders, absent: Collection[int] = ()
 ) -> list[tuple[Placement, ...]]:
     """Place the requested number of partitions for each table, with equal hash ranges.
 
-    Each gets three voters in three zones, on each zone's least loaded live node. Raises ApiError if fewer than three
-    zones have a live node.
+    Each gets three voters in three zones, on each zone's least loaded live node. If only two zones have a live node,
+    the third voter goes to one of the `absent` nodes, which builds it when it returns. Raises TooFewZonesError.
     """
-    zones: dict[str, list[NodePlace]] = {}
-    for node in topology.nodes.values():
-        if node.id in live:
-            zones.setdefault(node.zone, []).append(node)
-    if len(zones) < VOTERS:
-        raise no_room(zones)
+    zones = _by_zone(topology, live)
+    if len(zones) < VOTERS - 1:
+        raise TooFewZonesError("live storage nodes in two zones", zones)
+    spare = {zone: nodes for zone, nodes in _by_zone(topology, absent).items() if zone not in zones}
+    if len(zones) + len(spare) < VOTERS:
+        raise TooFewZonesError("registered storage nodes in three zones", zones | spare)
     load = _Load(topology)
-    return [tuple(_place(zones, load, low, high, leaders) for low, high in split_hashes(count)) for count in counts]
+    return [tuple(_place(zones, spare, load, *hashes, leaders) for hashes in split_hashes(count)) for count in counts]
+
+
+def _by_zone(topology: Topology, nodes: Collection[int]) -> _Zones:
+    zones: _Zones = {}
+    for node in topology.nodes.values():
+        if node.id in nodes:
+            zones.setdefault(node.zone, []).append(node)
+    return zones
 
 
 class _Load:
@@ -188,17 +199,21 @@ class _Load:
         self.leaders[leader] += 1
 
 
-def _place(zones: dict[str, list[NodePlace]], load: _Load, low: bytes, high: bytes, leaders: Leaders) -> Placement:
-    # Break ties by name, then id, to keep plans deterministic.
+def _place(zones: _Zones, spare: _Zones, load: _Load, low: bytes, high: bytes, leaders: Leaders) -> Placement:
+    live = _lightest(zones, load)[:VOTERS]
+    chosen = tuple(sorted([*live, *_lightest(spare, load)][:VOTERS], key=lambda node: node.zone))
+    leader = _leader(live, load, leaders)
+    load.add((node.id for node in chosen), leader)
+    return Placement(low, high, chosen, leader)
+
+
+def _lightest(zones: _Zones, load: _Load) -> list[NodePlace]:
+    """Each zone's least loaded node, the lightest first. Name and id break ties, to keep plans deterministic."""
     lightest = [
         min(nodes, key=lambda node: (load.replicas[node.id], load.leaders[node.id], node.name, node.id))
         for nodes in zones.values()
     ]
-    lightest.sort(key=lambda node: (load.replicas[node.id], node.zone))
-    chosen = tuple(sorted(lightest[:VOTERS], key=lambda node: node.zone))
-    leader = _leader(chosen, load, leaders)
-    load.add((node.id for node in chosen), leader)
-    return Placement(low, high, chosen, leader)
+    return sorted(lightest, key=lambda node: (load.replicas[node.id], node.zone))
 
 
 def _leader(nodes: Sequence[NodePlace], load: _Load, leaders: Leaders) -> int:

@@ -74,7 +74,7 @@ class AutoAdmin:
         self._gathering = Gathering(self._member, self._control)
         self._control.replicate_by(self._member)
         self._control.on_role(self._role_changed)
-        self._adoption = Adoption(self._control, transport, clock)
+        self._adoption = Adoption(self._control, transport)
         self.admission = Admission(self._control, clock)
         self._levels = Levels(self._control, self._member, self._adoption)
         archive = (storage or ConfiguredStorage(settings)).archive
@@ -155,6 +155,8 @@ class AutoAdmin:
         self._member.start_work(self._control.run())
         self._member.start()
         self._gathering.start()
+        self._member.start_work(self._control.running_time.keep())
+        self._member.start_work(self.splits.run())
         self._member.start_work(self._levels.run())
         self._member.start_work(publish_policy(self._control, self._adoption, self._settings))
         self._member.start_work(run_periodically(self._control, self._adoption, self._member.clock, self._periodic))
@@ -324,12 +326,14 @@ class AutoAdmin:
                 pass
 
     async def _take_report(self, report: node_pb2.Report) -> None:
+        """A registered node's report waits for no change of the catalog, or a queue of them would silence the node."""
         self._control.heard(report)
         await self._adoption.consider()
         if not self._adoption.needed:
             place = node_from_wire(report.node)
-            await self._control.change(lambda catalog: with_node(catalog, place))
-            await self.splits.heard(report)
+            if with_node(self._control.catalog, place) is not None:
+                await self._control.change(lambda catalog: with_node(catalog, place))
+            self.splits.heard(report)
 
     # --- routers ---
 

@@ -22,11 +22,11 @@ from trizone.autoadmin.catalog import (
     without_table,
     without_tombstones,
 )
-from trizone.autoadmin.executor import Control
+from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.autoadmin.planner import initial_partitions, place_tables
-from trizone.autoadmin.plans.room import nodes_with_room
+from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room
 from trizone.cluster.clock import Clock
 from trizone.cluster.convert import table_to_wire
 from trizone.cluster.settings import AutoAdminSettings
@@ -34,6 +34,9 @@ from trizone.cluster.topology import CatalogTable, Topology
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError, internal
 from trizone.dynamo.table import Index, Table, decode_table
+
+REPORTS_SECONDS, REPORTS_STEP_SECONDS = 2.0, 0.05
+"""How long new partitions wait for enough nodes to report, as these do soon after auto-admin starts or fails over."""
 
 _log = logging.getLogger(__name__)
 
@@ -106,7 +109,7 @@ class Tables:
             placements, *of_indexes = self._place(catalog, wanted, wanted.global_indexes, with_table=True)
             return with_new_table(catalog, wanted, placements, of_indexes)
 
-        topology = await self._control.grow(make)
+        topology = await self._grow(make)
         made = topology.internal_table(wanted.internal) if wanted.internal else topology.table_named(wanted.name)
         assert made is not None
         _log.info("table %s is made, with id %d", made.name or made.internal, made.id)
@@ -116,6 +119,17 @@ class Tables:
             raise internal("The table was deleted while it was being made.")
         return self._reply(record, self._control.topology)
 
+    async def _grow(self, make: Make) -> Topology:
+        until = asyncio.get_running_loop().time() + REPORTS_SECONDS
+        while True:
+            try:
+                return await self._control.grow(make)
+            except TooFewZonesError:
+                if asyncio.get_running_loop().time() >= until:
+                    raise
+            await asyncio.sleep(REPORTS_STEP_SECONDS)
+            self._adoption.check()
+
     def _place(
         self, catalog: Catalog, table: Table, indexes: Sequence[Index], *, with_table: bool = False
     ) -> list[tuple[Placement, ...]]:
@@ -124,7 +138,8 @@ class Tables:
         counts = [initial_partitions(catalog.topology, self._settings, table, index) for index in owners]
         live, short = self._control.live(), self._control.view.short_of_space()
         nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
-        return place_tables(catalog.topology, nodes, counts, self._settings.leaders)
+        absent = absent_nodes(catalog.topology, self._control.view, self._control.now(), self._settings.replace_after)
+        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent)
 
     async def _until_active(self, made: Table) -> None:
         def decided(topology: Topology) -> bool:
@@ -148,7 +163,7 @@ class Tables:
             )
             return with_index_jobs(catalog, change, self._clock.wall())
 
-        topology = await self._control.grow(make)
+        topology = await self._grow(make)
         changed = topology.table_named(request.name)
         assert changed is not None
         return self._reply(topology.tables[changed.id], topology)

@@ -102,7 +102,7 @@ class View:
     """All nodes with a session, by id. Immutable: each report produces a new view.
 
     `heard`: each node's last contact with auto-admin or with a reporting node. `since`: when auto-admin began to
-    receive reports, or None before the first. Times are seconds of boot time.
+    receive reports, or None before the first. Times are `Control.now`'s.
     """
 
     nodes: Mapping[int, NodeSeen] = field(default_factory=dict)
@@ -136,6 +136,10 @@ class View:
     def live(self, now: float) -> frozenset[int]:
         """Nodes with a session that reported lately."""
         return frozenset(node for node, seen in self.nodes.items() if now - seen.at <= SILENT_SECONDS)
+
+    def heard_lately(self, now: float) -> frozenset[int]:
+        """Nodes that auto-admin or a reporting node heard lately."""
+        return frozenset(node for node, at in self.heard.items() if now - at <= SILENT_SECONDS)
 
     def short_of_space(self) -> frozenset[int]:
         """Nodes that report a disk without enough space."""

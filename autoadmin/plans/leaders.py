@@ -3,7 +3,7 @@
 - spread: the hint passes to the current leader if its node is silent or draining, or its replica is leaving. Hints also
   move between nodes whose leader counts differ too much.
 - gathered: the hint names the node that most hints already name, or the next such node if that one has no replica. It
-  stays during an outage of that node, and moves when the node is lost or draining.
+  stays during an outage of that node, and moves when the node is lost or draining. It never moves to a silent node.
 
 No hint moves to a node that is short of disk space. Such a node hands its leaders over by itself, and the hints follow.
 So they stay where they are when all disks fill up together.
@@ -38,6 +38,7 @@ def _gathered(situation: Situation) -> Iterator[PreferLeader]:
     rank = {node.id: number for number, node in enumerate(nodes)}
     for partition in situation.in_use:
         able = [place for place in partition.wanted_voters if not place.log_only and place.node in rank]
+        able = [place for place in able if place.node in situation.health.live or place == _hint(partition)]
         if able and not _awaits_hand_over(situation, partition):
             first = min(able, key=lambda place: rank[place.node])
             if first.replica != partition.preferred_leader:

@@ -1,10 +1,21 @@
-"""Which nodes have disk space for the partitions of a new table or index."""
+"""Which nodes take the partitions of a new table or index: by their disk space, and while a zone is down."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from trizone.autoadmin.plans.situation import VOTERS
+from trizone.autoadmin.view import View
 from trizone.cluster.topology import Topology
-from trizone.dynamo.errors import unavailable
+from trizone.dynamo.errors import ApiError, unavailable
+
+
+class TooFewZonesError(ApiError):
+    """A new partition could not get its voters, or could not elect a leader. SDKs retry this."""
+
+    def __init__(self, needed: str, zones: Collection[str]) -> None:
+        found = ", ".join(sorted(zones)) or "none"
+        super().__init__("InternalServerError", f"A table needs {needed}; those with one are: {found}.", status=500)
 
 
 def nodes_with_room(topology: Topology, live: frozenset[int], short: frozenset[int], *, internal: bool) -> set[int]:
@@ -24,3 +35,14 @@ def nodes_with_room(topology: Topology, live: frozenset[int], short: frozenset[i
     raise unavailable(
         f"A new table or index needs room in three zones, and these nodes are short of disk space: {names}"
     )
+
+
+def absent_nodes(topology: Topology, seen: View, now: float, replace_after: float) -> set[int]:
+    """For each zone, those of its nodes that do not report and are the most likely to serve soon."""
+    live, heard = seen.live(now), seen.heard_lately(now)
+    zones: dict[str, dict[int, tuple[bool, bool, bool]]] = {}
+    for node in topology.nodes.values():
+        if node.id not in live:
+            is_lost = seen.silence(node.id, now) >= replace_after
+            zones.setdefault(node.zone, {})[node.id] = is_lost, node.draining, node.id not in heard
+    return {node for ranks in zones.values() for node, rank in ranks.items() if rank == min(ranks.values())}

@@ -38,7 +38,7 @@ class Situation:
 
     @classmethod
     def of(cls, topology: Topology, seen: View, now: float, rules: Rules) -> Situation:
-        """The situation at `now` (seconds of boot time)."""
+        """The situation at `now`, on the clock of `seen`."""
         return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen.leaders(), seen)
 
     @cached_property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Iterator
 
@@ -40,6 +41,7 @@ class SplitControl:
         self._admission = admission
         self._settings = settings
         self._clock = clock
+        self._sealed = asyncio.Event()
         self.triggers = SplitTriggers(settings)
         self.tasks: list[Make] = [self._ordered_seals, self._progress, self._retirements, self._limit, self._orders]
 
@@ -52,11 +54,18 @@ class SplitControl:
 
         return await self._calls.answer(request.cluster_id, JOBS.key(request.job), order)
 
-    async def heard(self, report: node_pb2.Report) -> None:
+    def heard(self, report: node_pb2.Report) -> None:
         """Record the seals in a report at once, without waiting for the periodic turn."""
         sealed = [each.partition for each in report.replicas if each.HasField("split") and each.split.sealed_at]
         known = filter(None, map(self._control.topology.partition, sealed))
         if any(partition.state is PartitionState.ACTIVE for partition in known):
+            self._sealed.set()
+
+    async def run(self) -> None:
+        """Record the seals that `heard` finds, until cancelled."""
+        while True:
+            await self._sealed.wait()
+            self._sealed.clear()
             await self._control.attempt(self._seals)
 
     def loads(self) -> Iterator[admin_pb2.PartitionLoad]:

@@ -188,6 +188,12 @@ class World:
         await server.crash()
         await self.admin.stop()
 
+    def pass_time(self, seconds: float) -> None:
+        """Move the clock while auto-admin runs. It takes a jump of the clock alone for its own stall."""
+        for _ in range(round(seconds * 10)):
+            self.clock.now += 0.1
+            self.admin._control.now()
+
     async def restart(self) -> None:
         """Start it again on what is durable, and let the nodes come back."""
         self.admin = self._admin()

@@ -197,7 +197,7 @@ async def test_no_table_is_changed_and_a_missing_node_is_awaited_before_a_copy_i
     assert "lost its catalog" in refused.error_message
     assert world.admin.topology.epoch == 1
 
-    world.clock.now += WAIT_SECONDS
+    world.pass_time(WAIT_SECONDS + 0.1)
     await (others[0].report() if news else others[0].live_on())
     for node in others:
         await node.view.until(_led_by)

@@ -105,23 +105,41 @@ async def test_an_unfinished_creation_goes_on_after_a_restart(world: World) -> N
     assert table.status == "ACTIVE"
 
 
-async def test_a_missing_zone_is_told_and_nothing_is_made(world: World) -> None:
-    await world.nodes[1].close()
-    await until(lambda: world.admin.live_nodes == 2)
+async def test_two_missing_zones_are_told_and_nothing_is_made(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("trizone.autoadmin.tables.REPORTS_SECONDS", 0.1)
+    for node in world.nodes[1:]:
+        await node.close()
+    await until(lambda: world.admin.live_nodes == 1)
     reply = await world.call("CreateTable", "orders", sample_table())
     assert reply.error_type == "InternalServerError"
-    assert "those with one are: a, c." in reply.error_message
+    assert "live storage nodes in two zones; those with one are: a." in reply.error_message
     assert not world.admin.topology.tables
 
 
-async def test_a_frozen_node_gets_no_replicas(world: World) -> None:
-    world.clock.now += SILENT_SECONDS + 1
-    for node in world.nodes[:2]:
+async def test_a_frozen_node_gets_replicas_but_no_leaders(world: World) -> None:
+    world.pass_time(SILENT_SECONDS + 1)
+    for node in world.nodes[1:]:
         await node.report()
     await until(lambda: world.admin.live_nodes == 2)
-    reply = await world.call("CreateTable", "orders", sample_table())
-    assert reply.error_type == "InternalServerError"
-    assert [report.node.name for report in (await world.status()).nodes] == ["a1", "b1"]
+    assert [report.node.name for report in (await world.status()).nodes] == ["b1", "c1"]
+    assert described(await world.call("CreateTable", "orders", sample_table())).status == "ACTIVE"
+    for partition in world.admin.topology.partitions.values():
+        assert [place.zone for place in partition.replicas] == ["a", "b", "c"]
+        assert partition.replica(partition.preferred_leader).zone != "a"
+
+
+async def test_auto_admins_own_stall_is_not_the_silence_of_nodes(world: World) -> None:
+    world.clock.now += 1_000
+    assert world.admin.live_nodes == 3
+
+
+async def test_reports_are_read_while_a_change_of_the_catalog_takes_long(world: World) -> None:
+    async with world.admin._control._turn, asyncio.timeout(10):
+        for _ in range(3):
+            world.pass_time(SILENT_SECONDS + 1)
+            for node in world.nodes:
+                await node.report()
+            await until(lambda: world.admin.live_nodes == 3)
 
 
 async def test_a_deleted_table_is_dropped_everywhere_and_its_name_is_free_at_once(world: World) -> None:

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from tests.unit.autoadmin_samples import create, nodes, report, sample_catalog, sample_table
 from trizone.autoadmin.actions import ActivateTables, ForgetReplicas
 from trizone.autoadmin.catalog import Catalog, with_active_tables, without_table
-from trizone.autoadmin.planner import Leaders, partition_count, place_table, plan
+from trizone.autoadmin.planner import Leaders, partition_count, place_table, place_tables, plan
+from trizone.autoadmin.plans.room import absent_nodes
 from trizone.autoadmin.view import SILENT_SECONDS, View
 from trizone.cluster.configuration import with_values
 from trizone.cluster.settings import AutoAdminSettings
@@ -83,9 +84,24 @@ def test_a_silent_node_gets_nothing_and_a_missing_zone_is_told() -> None:
     catalog = sample_catalog(nodes(2))
     placements = place_table(catalog.topology, {1, 3, 5}, 4, "spread")
     assert {node.id for placement in placements for node in placement.nodes} == {1, 3, 5}
-    with pytest.raises(ApiError, match=r"live storage nodes in three zones; those with one are: a, c\.$") as caught:
+    with pytest.raises(ApiError, match=r"registered storage nodes in three zones; those with one are: a, c\.$"):
         place_table(catalog.topology, {1, 2, 5}, 4, "spread")
-    assert caught.value.type == "InternalServerError"
+    with pytest.raises(ApiError, match=r"live storage nodes in two zones; those with one are: a\.$") as caught:
+        place_tables(catalog.topology, {1, 2}, [4], "spread", absent={3, 5})
+    assert (caught.value.type, caught.value.status) == ("InternalServerError", 500)
+
+
+@pytest.mark.parametrize("leaders", ["spread", "gathered"])
+def test_absent_nodes_share_the_third_voters_of_their_zone_and_lead_nothing(leaders) -> None:
+    (placements,) = place_tables(sample_catalog(nodes(2)).topology, {3, 5}, [4], leaders, absent={1, 2, 4})
+    assert [[node.id for node in each.nodes] for each in placements] == [[1, 3, 5], [2, 3, 5]] * 2
+    assert {each.leader for each in placements} <= {3, 5}
+
+
+@pytest.mark.parametrize(("heard_at", "wanted"), [((90, 91), {1, 2}), ((90, 99), {2}), ((90, 10), {1})])
+def test_of_absent_nodes_those_that_peers_hear_come_first_and_lost_ones_last(heard_at, wanted) -> None:
+    view = View(heard={**dict.fromkeys((3, 4, 5, 6), 0.0), 1: heard_at[0], 2: heard_at[1]}, since=0.0)
+    assert absent_nodes(sample_catalog(nodes(2)).topology, view, 100.0, replace_after=60.0) & {1, 2} == wanted
 
 
 def test_dropped_partitions_are_no_load() -> None:

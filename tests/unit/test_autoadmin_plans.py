@@ -429,6 +429,14 @@ def test_gathered_leaders_wait_for_their_node_and_move_when_it_is_lost() -> None
     assert scene.steps(LOST, rules) == []
 
 
+def test_leaders_do_not_gather_on_a_silent_node() -> None:
+    scene = Scene(nodes(1), 6)
+    scene.report([2, 3], LAST_REPORT)
+    scene.perform(*scene.steps(LAST_REPORT, replace(RULES, leaders="gathered")))
+    hints = [each.replica(each.preferred_leader).node for each in scene.catalog.topology.partitions.values()]
+    assert sorted(hints) == [1, 1, 2, 2, 2, 2]
+
+
 def test_leaders_gather_when_the_setting_says_so() -> None:
     scene = Scene(nodes(1), 6)
     scene.report([1, 2, 3], LAST_REPORT)
