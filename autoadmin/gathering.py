@@ -20,6 +20,7 @@ from trizone.cluster.ids import random_id
 from trizone.cluster.wire import admin_pb2, members_pb2, replication_pb2
 from trizone.replication.membership import UNKNOWN
 from trizone.replication.messages import NORMAL, AppendReply, VoteReply
+from trizone.replication.pacing import Lateness
 from trizone.replication.replica import Replica
 
 ASK_SECONDS = 0.2
@@ -46,6 +47,7 @@ class Gathering:
         self._strange_groups: dict[str, None] = {}
         self._written = (0, 0.0)
         self._installers_asked = 0.0
+        self._lateness = Lateness(member.timing)
 
     async def load(self) -> None:
         """Load the durable state and establish this member's identity. Raises StateError and TooOldError."""
@@ -155,10 +157,12 @@ class Gathering:
     async def _run_beats(self) -> None:
         """Send heartbeats, and detect silent leaders and lost members, until cancelled."""
         member, check = self._member, 0
+        interval, now = member.timing.beat / CHECKS_PER_BEAT, member.clock.boottime()
         while True:
-            await asyncio.sleep(member.timing.beat / CHECKS_PER_BEAT)
+            await asyncio.sleep(interval)
             check = (check + 1) % CHECKS_PER_BEAT
-            now = member.clock.boottime()
+            due, now = now + interval, member.clock.boottime()
+            self._lateness.timer_fired(now - due, now)
             if check == 0 and member.core is not None:
                 if member.core.role == "leader":
                     member.beat()
@@ -168,13 +172,13 @@ class Gathering:
                         if now - peer.heard_at >= HELLO_SECONDS:
                             peer.beat(None)
             for beats in list(member.contact.follows.values()):
-                if beats.overdue(now) and member.core is not None:
+                if beats.overdue(now - self._lateness.stalled(now)) and member.core is not None:
                     member.perform(member.core.elections.stand(now))
 
     def _look_after(self, core: Replica, now: float) -> None:
         """The leader's checks at each heartbeat."""
         member = self._member
-        member.perform(core.elections.check_quorum(now))
+        member.perform(core.elections.check_quorum(now, self._lateness.stalled(now)))
         if core.role == "leader" and self._hangs(now):
             member.hand_over()
         if now - self._installers_asked >= HELLO_SECONDS:
@@ -187,7 +191,7 @@ class Gathering:
         log = self._member.log
         if not log.writing or self._written[0] != log.flushes:
             self._written = (log.flushes, now)
-        return now - self._written[1] > self._member.timing.flush_hang
+        return now - self._written[1] > self._member.timing.flush_hang + self._lateness.stalled(now)
 
     def _exchange(self, core: Replica, now: float) -> None:
         """Propose the next membership change, if every address answers."""

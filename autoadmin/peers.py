@@ -27,8 +27,8 @@ from trizone.replication.replica import Replica
 METHOD = "Member/Step"
 BATCH_BYTES = 1 << 20
 CALL_SECONDS = 2.0
-BEAT_SECONDS = 0.3
-"""Timeout of a heartbeat or an identity poll."""
+BEAT_SECONDS = 1.0
+"""Timeout of a heartbeat or an identity poll. It exceeds the lease, so that no reply that could renew it is lost."""
 PAUSE_SECONDS = 0.1
 """Retry interval for sending entries to an unresponsive peer."""
 
@@ -175,21 +175,23 @@ class Peer:
     # --- heartbeats ---
 
     def beat(self, beats: LeaderBeats | None) -> None:
-        """Send the next heartbeat or identity poll, unless one is in flight."""
-        if not self._asking:
-            self._asking = True
+        """Send the next heartbeat, also while earlier ones are unanswered; or an identity poll, one at a time."""
+        if beats is not None and self.replica:
             self._host.start_work(self._beat(beats))
+        elif not self._asking:
+            self._asking = True
+            self._host.start_work(self._poll())
 
-    async def _beat(self, beats: LeaderBeats | None) -> None:
+    async def _poll(self) -> None:
         try:
-            if beats is None or not self.replica:
-                await self.ask()
-                return
-            frame = self._host.frame(self.replica)
-            frame.beat.CopyFrom(beat_to_wire(beats.beat(self._host.clock.boottime())))
-            reply = await self.call(frame, BEAT_SECONDS)
+            await self.ask()
         finally:
             self._asking = False
+
+    async def _beat(self, beats: LeaderBeats) -> None:
+        frame = self._host.frame(self.replica)
+        frame.beat.CopyFrom(beat_to_wire(beats.beat(self._host.clock.boottime())))
+        reply = await self.call(frame, BEAT_SECONDS)
         if reply is not None and reply.HasField("beat"):
             answer = BeatReply(reply.beat.sequence, reply.beat.unfollowed)
             if beats.answered(answer, self._host.clock.boottime()):

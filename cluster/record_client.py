@@ -32,7 +32,7 @@ class RecordClient:
 
         `modify` runs again after a conflict, possibly on its own earlier result. Raises its errors and ApiError.
         """
-        key = kind.key(record_id)
+        key, sent = kind.key(record_id), False
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 current = await self._call(CatalogRecord(key, b""), write=False)
@@ -40,10 +40,13 @@ class RecordClient:
                     value = modify(kind.value(current) if current.body else None)
                     body = kind.encode(value)
                     if body != current.body:
+                        sent = True
                         current = await self._call(CatalogRecord(key, body, current.version), write=True)
                     if body == current.body:
                         return value
         except (NoLeaderError, TimeoutError):
+            if sent:
+                raise unavailable("Auto-admin stopped answering: the change may or may not have been made") from None
             raise unavailable("No auto-admin answers: the catalog cannot be changed now") from None
 
     async def _call(self, record: CatalogRecord, *, write: bool) -> CatalogRecord:
