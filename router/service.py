@@ -110,8 +110,10 @@ class Router:
             connections_per_address=settings.connections_per_address_max,
             requests_per_second=settings.requests_per_address_per_second,
         )
+        # Where every request is signed by a user, a page can do nothing that its user may not.
+        cross_origin = CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins)
         self._http = HttpServer(
-            RequestQueue(self._gateway.handle).add,
+            RequestQueue(cross_origin.guarding(self._gateway.handle)).add,
             clock,
             headers_max=settings.max_headers,
             body_max=settings.max_body,
@@ -119,8 +121,7 @@ class Router:
             idle_seconds=settings.idle_seconds,
             bodies_max=settings.bodies_max,
             limits=self.limits,
-            # Where every request is signed by a user, a page can do nothing that its user may not.
-            cross_origin=CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins),
+            cross_origin=cross_origin,
         )
         self._https = (
             HttpsContext(settings.https_certificate, settings.https_key) if settings.https_certificate else None

@@ -6,6 +6,7 @@ import pytest
 
 from tests.unit.router_http import Client, HttpAnswer, post
 from trizone.router.cross_origin import ANY, CrossOrigin
+from trizone.router.http_messages import HttpRequest
 
 ALLOW = "access-control-allow-origin"
 APP = "https://app.example"
@@ -87,3 +88,32 @@ def test_each_answer_is_for_the_page_that_asked() -> None:
         None,
         "http://localhost:2",
     ]
+
+
+@pytest.mark.parametrize(
+    ("request_line", "host", "headers", "served"),
+    [
+        ("POST /", "site.example:8000", {"origin": "http://site.example:8000"}, False),
+        ("POST /", "127.0.0.1:8000", {"origin": "null"}, False),
+        ("POST /", "127.0.0.1:8000", {"origin": "http://localhost.site.example"}, False),
+        ("POST /", "127.0.0.1:8000", {"origin": "http://localhost:3000"}, True),
+        ("POST /", "trizone:8000", {"origin": APP}, True),
+        ("POST /", "trizone.default.svc:8000", {"accept-language": "*"}, True),
+        ("GET /", "site.example", {"accept-language": "en"}, True),
+        ("GET /trizone/status", "trizone.default.svc:8000", {"user-agent": "curl/8"}, True),
+        ("GET /trizone/status", "site.example:8000", {"user-agent": "curl/8", "accept-language": ""}, False),
+        ("GET /trizone/hot/orders", "site.example:8000", {"user-agent": "Mozilla/5.0"}, False),
+        ("GET /trizone/status", "10.0.0.1.site.example", {"accept-language": "en"}, False),
+        ("GET /trizone/status", "127.0.0.1:8000", {"sec-fetch-site": "cross-site"}, False),
+        ("GET /trizone/status", "127.0.0.1:8000", {"sec-fetch-site": "cross-site", "origin": APP}, True),
+        *(
+            ("GET /trizone/status", host, {"accept-language": "en"}, True)
+            for host in ("localhost:8000", "10.0.0.1:8000", "[fd00::1]:8000", "app.example")
+        ),
+    ],
+)
+def test_only_allowed_pages_reach_the_cluster(request_line: str, host: str, headers: dict, served: bool) -> None:
+    sent = {name.encode(): value.encode() for name, value in {"host": host, **headers}.items()}
+    request, handled, answers = HttpRequest(*request_line.encode().split(), sent, b""), [], []
+    CrossOrigin([APP]).guarding(lambda each, _: handled.append(each))(request, answers.append)
+    assert (handled, [answer.status for answer in answers]) == (([request], []) if served else ([], [403]))

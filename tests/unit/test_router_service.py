@@ -124,6 +124,7 @@ async def test_pages_may_call_if_settings_say_so(
     await router.start(shared=False)
     answer = await ask(router.address, LIST.replace(b"Host: h", b"Host: h\r\nOrigin: https://app.example"))
     assert answer.partition(b"access-control-allow-origin: ")[2].partition(b"\r\n")[0] == allowed
+    assert answer.startswith(b"HTTP/1.1 403") == (not allowed)
     await router.stop()
 
 
