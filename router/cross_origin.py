@@ -8,7 +8,7 @@ https://fetch.spec.whatwg.org/#http-cors-protocol. That does not stop a page who
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from trizone.router.http_bodies import refusal
