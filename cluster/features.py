@@ -57,6 +57,9 @@ class Feature(IntEnum):
     TRANSACTION_GROUPS = 11
     """Routers send the `Prepares` and `Commits` messages, for which leaders propose PREPARES and COMMITS entries."""
 
+    ARCHIVE_HISTORIES = 12
+    """The archive records each claim, and each backup has a manifest of its own."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

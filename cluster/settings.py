@@ -198,6 +198,9 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """The rate limit for copying snapshots to the archive and for scrubbing it."""
     archive_scrub_interval: Seconds = 604_800.0
     """Seconds between two checks of all of a table's objects in the archive."""
+    archive_grace_period: Seconds = 86_400.0
+    """Seconds for which the archive keeps deleted backups and expired changes, which a copy of this cluster may still
+    need. It keeps them only for a minute while its disk is short of space."""
     index_activation_delay: Annotated[float, Meta(ge=0)] = 0.0
     """How long an index added by `UpdateTable` stays CREATING after its backfill, to test code that waits for it."""
     throttling: Literal["off", "dynamodb"] = "off"

@@ -26,7 +26,7 @@ from trizone.cluster.wire import common_pb2 as trizone_dot_cluster_dot_wire_dot_
 from trizone.cluster.wire import node_pb2 as trizone_dot_cluster_dot_wire_dot_node__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n trizone/cluster/wire/admin.proto\x12\rtrizone.admin\x1a!trizone/cluster/wire/common.proto\x1a\x1ftrizone/cluster/wire/node.proto\"\x84\x02\n\x0cWatchRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12,\n\x06router\x18\x04 \x01(\x0b\x32\x1c.trizone.common.RouterRecord\x12\x17\n\x0fsupported_level\x18\x05 \x01(\r\x12\x44\n\rregion_levels\x18\x06 \x03(\x0b\x32-.trizone.admin.WatchRequest.RegionLevelsEntry\x1a\x33\n\x11RegionLevelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"\x87\x01\n\x0cTableRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\ndefinition\x18\x03 \x01(\x0c\x12\x16\n\x0eschema_version\x18\x04 \x01(\r\x12\x15\n\rtable_version\x18\x05 \x01(\x04\x12\x12\n\ntombstones\x18\x06 \x03(\x04\"\xb9\x01\n\nTableReply\x12*\n\x05table\x18\x01 \x01(\x0b\x32\x1b.trizone.common.TableRecord\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"Y\n\x0bUserRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\ndefinition\x18\x03 \x01(\x0c\x12\x14\n\x0cuser_version\x18\x04 \x01(\x04\"\x96\x01\n\tUserReply\x12(\n\x04user\x18\x01 \x01(\x0b\x32\x1a.trizone.common.UserRecord\x12\x12\n\nerror_type\x18\x02 \x01(\t\x12\x15\n\rerror_message\x18\x03 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"^\n\rRecordRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12*\n\x06record\x18\x02 \x01(\x0b\x32\x1a.trizone.common.KindRecord\x12\r\n\x05write\x18\x03 \x01(\x08\"\xba\x01\n\x0bRecordReply\x12*\n\x06record\x18\x01 \x01(\x0b\x32\x1a.trizone.common.KindRecord\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"^\n\x0cSplitRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0b\n\x03job\x18\x02 \x01(\t\x12\r\n\x05table\x18\x03 \x01(\x04\x12\x11\n\tpartition\x18\x04 \x01(\x04\x12\x0b\n\x03\x63ut\x18\x05 \x01(\x0c\"\x9a\x01\n\x0bNodeRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x31\n\x06\x63hange\x18\x03 \x01(\x0e\x32!.trizone.admin.NodeRequest.Change\"6\n\x06\x43hange\x12\x08\n\x04NONE\x10\x00\x12\t\n\x05\x44RAIN\x10\x01\x12\x0b\n\x07UNDRAIN\x10\x02\x12\n\n\x06REMOVE\x10\x03\"\x8f\x01\n\tNodeReply\x12\'\n\x05nodes\x18\x01 \x03(\x0b\x32\x18.trizone.admin.NodeState\x12\x0c\n\x04note\x18\x02 \x01(\t\x12\x15\n\rerror_message\x18\x03 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"\xa3\x01\n\tNodeState\x12(\n\x04node\x18\x01 \x01(\x0b\x32\x1a.trizone.common.NodeRecord\x12\r\n\x05state\x18\x02 \x01(\t\x12\x16\n\x0esilent_seconds\x18\x03 \x01(\r\x12\x10\n\x08replicas\x18\x04 \x01(\r\x12\x0f\n\x07leaving\x18\x05 \x01(\r\x12\x0f\n\x07leaders\x18\x06 \x01(\r\x12\x11\n\tdisk_free\x18\x07 \x01(\x04\"#\n\rStatusRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\xa7\x02\n\x0bStatusReply\x12.\n\x07\x63\x61talog\x18\x01 \x01(\x0b\x32\x1d.trizone.common.CatalogUpdate\x12#\n\x05nodes\x18\x02 \x03(\x0b\x32\x14.trizone.node.Report\x12-\n\x07routers\x18\x03 \x03(\x0b\x32\x1c.trizone.common.RouterRecord\x12\x0b\n\x03pid\x18\x04 \x01(\x03\x12+\n\x06member\x18\x05 \x01(\x0b\x32\x1b.trizone.admin.MemberRecord\x12+\n\x05loads\x18\x14 \x03(\x0b\x32\x1c.trizone.admin.PartitionLoad\x12-\n\x07\x61rchive\x18\x15 \x01(\x0b\x32\x1c.trizone.admin.ArchiveStatus\"w\n\rArchiveStatus\x12\x10\n\x08location\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x04\x12\x0e\n\x06tables\x18\x03 \x01(\r\x12\x13\n\x0blag_seconds\x18\x04 \x01(\x01\x12\x0f\n\x07\x64\x61maged\x18\x05 \x01(\r\x12\x10\n\x08problems\x18\x06 \x03(\t\"S\n\x0e\x41rchiveRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05table\x18\x02 \x01(\x04\x12\r\n\x05probe\x18\x03 \x01(\t\x12\x0f\n\x07process\x18\x04 \x01(\t\"\xb6\x01\n\x0c\x41rchiveReply\x12\x0c\n\x04root\x18\x01 \x01(\t\x12\x13\n\x0b\x65\x61rliest_ms\x18\x02 \x01(\x04\x12\x11\n\tlatest_ms\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\x12\x0f\n\x07problem\x18\t \x01(\t\"U\n\rPartitionLoad\x12\x11\n\tpartition\x18\x01 \x01(\x04\x12\x0c\n\x04read\x18\x02 \x01(\x02\x12\r\n\x05write\x18\x03 \x01(\x02\x12\x14\n\x0cunsplittable\x18\x04 \x01(\t\"\x90\x01\n\x0cMemberRecord\x12\x0f\n\x07replica\x18\x01 \x01(\x04\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x0e\n\x06leader\x18\x04 \x01(\x04\x12\x0e\n\x06voters\x18\x05 \x03(\x04\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x0f\n\x07\x61pplied\x18\x07 \x01(\x04\x12\x0f\n\x07serving\x18\x08 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n trizone/cluster/wire/admin.proto\x12\rtrizone.admin\x1a!trizone/cluster/wire/common.proto\x1a\x1ftrizone/cluster/wire/node.proto\"\x84\x02\n\x0cWatchRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12,\n\x06router\x18\x04 \x01(\x0b\x32\x1c.trizone.common.RouterRecord\x12\x17\n\x0fsupported_level\x18\x05 \x01(\r\x12\x44\n\rregion_levels\x18\x06 \x03(\x0b\x32-.trizone.admin.WatchRequest.RegionLevelsEntry\x1a\x33\n\x11RegionLevelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"\xb3\x01\n\x0cTableRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\ndefinition\x18\x03 \x01(\x0c\x12\x16\n\x0eschema_version\x18\x04 \x01(\r\x12\x15\n\rtable_version\x18\x05 \x01(\x04\x12\x12\n\ntombstones\x18\x06 \x03(\x04\x12*\n\x06record\x18\x07 \x01(\x0b\x32\x1a.trizone.common.KindRecord\"\xb9\x01\n\nTableReply\x12*\n\x05table\x18\x01 \x01(\x0b\x32\x1b.trizone.common.TableRecord\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"Y\n\x0bUserRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\ndefinition\x18\x03 \x01(\x0c\x12\x14\n\x0cuser_version\x18\x04 \x01(\x04\"\x96\x01\n\tUserReply\x12(\n\x04user\x18\x01 \x01(\x0b\x32\x1a.trizone.common.UserRecord\x12\x12\n\nerror_type\x18\x02 \x01(\t\x12\x15\n\rerror_message\x18\x03 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"^\n\rRecordRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12*\n\x06record\x18\x02 \x01(\x0b\x32\x1a.trizone.common.KindRecord\x12\r\n\x05write\x18\x03 \x01(\x08\"\xba\x01\n\x0bRecordReply\x12*\n\x06record\x18\x01 \x01(\x0b\x32\x1a.trizone.common.KindRecord\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"^\n\x0cSplitRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0b\n\x03job\x18\x02 \x01(\t\x12\r\n\x05table\x18\x03 \x01(\x04\x12\x11\n\tpartition\x18\x04 \x01(\x04\x12\x0b\n\x03\x63ut\x18\x05 \x01(\x0c\"\x9a\x01\n\x0bNodeRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x31\n\x06\x63hange\x18\x03 \x01(\x0e\x32!.trizone.admin.NodeRequest.Change\"6\n\x06\x43hange\x12\x08\n\x04NONE\x10\x00\x12\t\n\x05\x44RAIN\x10\x01\x12\x0b\n\x07UNDRAIN\x10\x02\x12\n\n\x06REMOVE\x10\x03\"\x8f\x01\n\tNodeReply\x12\'\n\x05nodes\x18\x01 \x03(\x0b\x32\x18.trizone.admin.NodeState\x12\x0c\n\x04note\x18\x02 \x01(\t\x12\x15\n\rerror_message\x18\x03 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\"\xa3\x01\n\tNodeState\x12(\n\x04node\x18\x01 \x01(\x0b\x32\x1a.trizone.common.NodeRecord\x12\r\n\x05state\x18\x02 \x01(\t\x12\x16\n\x0esilent_seconds\x18\x03 \x01(\r\x12\x10\n\x08replicas\x18\x04 \x01(\r\x12\x0f\n\x07leaving\x18\x05 \x01(\r\x12\x0f\n\x07leaders\x18\x06 \x01(\r\x12\x11\n\tdisk_free\x18\x07 \x01(\x04\"#\n\rStatusRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\"\xa7\x02\n\x0bStatusReply\x12.\n\x07\x63\x61talog\x18\x01 \x01(\x0b\x32\x1d.trizone.common.CatalogUpdate\x12#\n\x05nodes\x18\x02 \x03(\x0b\x32\x14.trizone.node.Report\x12-\n\x07routers\x18\x03 \x03(\x0b\x32\x1c.trizone.common.RouterRecord\x12\x0b\n\x03pid\x18\x04 \x01(\x03\x12+\n\x06member\x18\x05 \x01(\x0b\x32\x1b.trizone.admin.MemberRecord\x12+\n\x05loads\x18\x14 \x03(\x0b\x32\x1c.trizone.admin.PartitionLoad\x12-\n\x07\x61rchive\x18\x15 \x01(\x0b\x32\x1c.trizone.admin.ArchiveStatus\"\x9d\x01\n\rArchiveStatus\x12\x10\n\x08location\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x04\x12\x0e\n\x06tables\x18\x03 \x01(\r\x12\x13\n\x0blag_seconds\x18\x04 \x01(\x01\x12\x0f\n\x07\x64\x61maged\x18\x05 \x01(\r\x12\x10\n\x08problems\x18\x06 \x03(\t\x12\x0f\n\x07history\x18\x07 \x01(\t\x12\x13\n\x0b\x66orked_from\x18\x08 \x01(\t\"S\n\x0e\x41rchiveRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05table\x18\x02 \x01(\x04\x12\r\n\x05probe\x18\x03 \x01(\t\x12\x0f\n\x07process\x18\x04 \x01(\t\"\xb6\x01\n\x0c\x41rchiveReply\x12\x0c\n\x04root\x18\x01 \x01(\t\x12\x13\n\x0b\x65\x61rliest_ms\x18\x02 \x01(\x04\x12\x11\n\tlatest_ms\x18\x03 \x01(\x04\x12\x12\n\nerror_type\x18\x04 \x01(\t\x12\x15\n\rerror_message\x18\x05 \x01(\t\x12\x12\n\nnot_leader\x18\x06 \x01(\x08\x12\x0e\n\x06leader\x18\x07 \x01(\t\x12\x10\n\x08in_doubt\x18\x08 \x01(\x08\x12\x0f\n\x07problem\x18\t \x01(\t\"U\n\rPartitionLoad\x12\x11\n\tpartition\x18\x01 \x01(\x04\x12\x0c\n\x04read\x18\x02 \x01(\x02\x12\r\n\x05write\x18\x03 \x01(\x02\x12\x14\n\x0cunsplittable\x18\x04 \x01(\t\"\x90\x01\n\x0cMemberRecord\x12\x0f\n\x07replica\x18\x01 \x01(\x04\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x0e\n\x06leader\x18\x04 \x01(\x04\x12\x0e\n\x06voters\x18\x05 \x03(\x04\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x0f\n\x07\x61pplied\x18\x07 \x01(\x04\x12\x0f\n\x07serving\x18\x08 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,39 +40,39 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_WATCHREQUEST_REGIONLEVELSENTRY']._serialized_start=329
   _globals['_WATCHREQUEST_REGIONLEVELSENTRY']._serialized_end=380
   _globals['_TABLEREQUEST']._serialized_start=383
-  _globals['_TABLEREQUEST']._serialized_end=518
-  _globals['_TABLEREPLY']._serialized_start=521
-  _globals['_TABLEREPLY']._serialized_end=706
-  _globals['_USERREQUEST']._serialized_start=708
-  _globals['_USERREQUEST']._serialized_end=797
-  _globals['_USERREPLY']._serialized_start=800
-  _globals['_USERREPLY']._serialized_end=950
-  _globals['_RECORDREQUEST']._serialized_start=952
-  _globals['_RECORDREQUEST']._serialized_end=1046
-  _globals['_RECORDREPLY']._serialized_start=1049
-  _globals['_RECORDREPLY']._serialized_end=1235
-  _globals['_SPLITREQUEST']._serialized_start=1237
-  _globals['_SPLITREQUEST']._serialized_end=1331
-  _globals['_NODEREQUEST']._serialized_start=1334
-  _globals['_NODEREQUEST']._serialized_end=1488
-  _globals['_NODEREQUEST_CHANGE']._serialized_start=1434
-  _globals['_NODEREQUEST_CHANGE']._serialized_end=1488
-  _globals['_NODEREPLY']._serialized_start=1491
-  _globals['_NODEREPLY']._serialized_end=1634
-  _globals['_NODESTATE']._serialized_start=1637
-  _globals['_NODESTATE']._serialized_end=1800
-  _globals['_STATUSREQUEST']._serialized_start=1802
-  _globals['_STATUSREQUEST']._serialized_end=1837
-  _globals['_STATUSREPLY']._serialized_start=1840
-  _globals['_STATUSREPLY']._serialized_end=2135
-  _globals['_ARCHIVESTATUS']._serialized_start=2137
-  _globals['_ARCHIVESTATUS']._serialized_end=2256
-  _globals['_ARCHIVEREQUEST']._serialized_start=2258
-  _globals['_ARCHIVEREQUEST']._serialized_end=2341
-  _globals['_ARCHIVEREPLY']._serialized_start=2344
-  _globals['_ARCHIVEREPLY']._serialized_end=2526
-  _globals['_PARTITIONLOAD']._serialized_start=2528
-  _globals['_PARTITIONLOAD']._serialized_end=2613
-  _globals['_MEMBERRECORD']._serialized_start=2616
-  _globals['_MEMBERRECORD']._serialized_end=2760
+  _globals['_TABLEREQUEST']._serialized_end=562
+  _globals['_TABLEREPLY']._serialized_start=565
+  _globals['_TABLEREPLY']._serialized_end=750
+  _globals['_USERREQUEST']._serialized_start=752
+  _globals['_USERREQUEST']._serialized_end=841
+  _globals['_USERREPLY']._serialized_start=844
+  _globals['_USERREPLY']._serialized_end=994
+  _globals['_RECORDREQUEST']._serialized_start=996
+  _globals['_RECORDREQUEST']._serialized_end=1090
+  _globals['_RECORDREPLY']._serialized_start=1093
+  _globals['_RECORDREPLY']._serialized_end=1279
+  _globals['_SPLITREQUEST']._serialized_start=1281
+  _globals['_SPLITREQUEST']._serialized_end=1375
+  _globals['_NODEREQUEST']._serialized_start=1378
+  _globals['_NODEREQUEST']._serialized_end=1532
+  _globals['_NODEREQUEST_CHANGE']._serialized_start=1478
+  _globals['_NODEREQUEST_CHANGE']._serialized_end=1532
+  _globals['_NODEREPLY']._serialized_start=1535
+  _globals['_NODEREPLY']._serialized_end=1678
+  _globals['_NODESTATE']._serialized_start=1681
+  _globals['_NODESTATE']._serialized_end=1844
+  _globals['_STATUSREQUEST']._serialized_start=1846
+  _globals['_STATUSREQUEST']._serialized_end=1881
+  _globals['_STATUSREPLY']._serialized_start=1884
+  _globals['_STATUSREPLY']._serialized_end=2179
+  _globals['_ARCHIVESTATUS']._serialized_start=2182
+  _globals['_ARCHIVESTATUS']._serialized_end=2339
+  _globals['_ARCHIVEREQUEST']._serialized_start=2341
+  _globals['_ARCHIVEREQUEST']._serialized_end=2424
+  _globals['_ARCHIVEREPLY']._serialized_start=2427
+  _globals['_ARCHIVEREPLY']._serialized_end=2609
+  _globals['_PARTITIONLOAD']._serialized_start=2611
+  _globals['_PARTITIONLOAD']._serialized_end=2696
+  _globals['_MEMBERRECORD']._serialized_start=2699
+  _globals['_MEMBERRECORD']._serialized_end=2843
 # @@protoc_insertion_point(module_scope)

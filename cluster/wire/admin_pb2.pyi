@@ -33,20 +33,22 @@ class WatchRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
-    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones")
+    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
     TABLE_VERSION_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     name: str
     definition: bytes
     schema_version: int
     table_version: int
     tombstones: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ...) -> None: ...
+    record: _common_pb2.KindRecord
+    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ...) -> None: ...
 
 class TableReply(_message.Message):
     __slots__ = ("table", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")
@@ -219,20 +221,24 @@ class StatusReply(_message.Message):
     def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems")
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from")
     LOCATION_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     LAG_SECONDS_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
+    FORKED_FROM_FIELD_NUMBER: _ClassVar[int]
     location: str
     size: int
     tables: int
     lag_seconds: float
     damaged: int
     problems: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ...) -> None: ...
+    history: str
+    forked_from: str
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ...) -> None: ...
 
 class ArchiveRequest(_message.Message):
     __slots__ = ("cluster_id", "table", "probe", "process")

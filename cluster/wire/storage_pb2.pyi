@@ -233,21 +233,25 @@ class Statistics(_message.Message):
     def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ..., archive: _Optional[_Union[ArchiveRead, _Mapping]] = ...) -> None: ...
 
 class ArchiveRead(_message.Message):
-    __slots__ = ("items_from", "changes", "after", "epoch", "confirmed")
+    __slots__ = ("items_from", "changes", "after", "epoch", "confirmed", "mark", "mark_crc")
     ITEMS_FROM_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
+    MARK_CRC_FIELD_NUMBER: _ClassVar[int]
     items_from: bytes
     changes: bool
     after: int
     epoch: int
     confirmed: int
-    def __init__(self, items_from: _Optional[bytes] = ..., changes: bool = ..., after: _Optional[int] = ..., epoch: _Optional[int] = ..., confirmed: _Optional[int] = ...) -> None: ...
+    mark: int
+    mark_crc: int
+    def __init__(self, items_from: _Optional[bytes] = ..., changes: bool = ..., after: _Optional[int] = ..., epoch: _Optional[int] = ..., confirmed: _Optional[int] = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ...) -> None: ...
 
 class ArchiveRows(_message.Message):
-    __slots__ = ("rows", "crc", "more", "last_key", "position", "epoch", "sealed_at", "gap")
+    __slots__ = ("rows", "crc", "more", "last_key", "position", "epoch", "sealed_at", "gap", "mark", "mark_crc", "diverged", "busy")
     ROWS_FIELD_NUMBER: _ClassVar[int]
     CRC_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -256,6 +260,10 @@ class ArchiveRows(_message.Message):
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     SEALED_AT_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
+    MARK_CRC_FIELD_NUMBER: _ClassVar[int]
+    DIVERGED_FIELD_NUMBER: _ClassVar[int]
+    BUSY_FIELD_NUMBER: _ClassVar[int]
     rows: bytes
     crc: int
     more: bool
@@ -264,7 +272,11 @@ class ArchiveRows(_message.Message):
     epoch: int
     sealed_at: int
     gap: bool
-    def __init__(self, rows: _Optional[bytes] = ..., crc: _Optional[int] = ..., more: bool = ..., last_key: _Optional[bytes] = ..., position: _Optional[int] = ..., epoch: _Optional[int] = ..., sealed_at: _Optional[int] = ..., gap: bool = ...) -> None: ...
+    mark: int
+    mark_crc: int
+    diverged: bool
+    busy: bool
+    def __init__(self, rows: _Optional[bytes] = ..., crc: _Optional[int] = ..., more: bool = ..., last_key: _Optional[bytes] = ..., position: _Optional[int] = ..., epoch: _Optional[int] = ..., sealed_at: _Optional[int] = ..., gap: bool = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ..., diverged: bool = ..., busy: bool = ...) -> None: ...
 
 class IndexWait(_message.Message):
     __slots__ = ("index_table", "position", "wait_ms")
