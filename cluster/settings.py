@@ -86,7 +86,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """That key's secret."""
     s3_ambient_credentials: bool = False
     """Take the credentials for `s3_endpoint` from the AWS_ environment variables, or else from the container's or
-    instance's metadata service."""
+    instance's metadata service. Profiles and `~/.aws` are not read, and `AWS_EC2_METADATA_DISABLED` is obeyed."""
 
 
 class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):

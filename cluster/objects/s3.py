@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import AsyncIterator, Iterator
+import os
+from collections.abc import AsyncIterator, Iterable, Iterator
 from datetime import timedelta
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from obstore import exceptions
 from obstore.store import S3Store
@@ -22,6 +23,17 @@ from trizone.cluster.objects.store import (
 )
 from trizone.cluster.settings import Settings
 
+if TYPE_CHECKING:
+    from obstore import ObjectMeta
+
+_AMBIENT_SOURCES = (
+    ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"),
+    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",),
+    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+)
+"""The variables of each source that obstore tries before the instance metadata service (object_store, builder.rs)."""
+
 
 class S3ObjectStore:
     """An `ObjectStore` of the keys under `prefix` in a bucket at `s3_endpoint`.
@@ -30,21 +42,30 @@ class S3ObjectStore:
     """
 
     def __init__(self, settings: Settings, bucket: str, prefix: str = "", kms_key: str | None = None) -> None:
+        self._problem = _ambient_problem() if settings.s3_ambient_credentials else ""
         options = _credentials(settings)
         if kms_key is not None:
             options |= {"server_side_encryption": "aws:kms"} | ({"sse_kms_key_id": kms_key} if kms_key else {})
         # obstore also reads AWS_… variables, and prefers the second of these options to the first.
         options["endpoint"] = options["aws_endpoint_url_s3"] = settings.s3_endpoint.rstrip("/")
         with _translated():
-            self._store = S3Store(
+            self._opened = S3Store(
                 bucket,
                 prefix=prefix or None,
                 region=settings.s3_region,
                 virtual_hosted_style_request=False,
+                checksum_algorithm="SHA256",  # a bucket with Object Lock refuses a put without a checksum
+                disable_bulk_delete=True,  # DeleteObjects reports a denial inside a 200
                 client_options={"allow_http": settings.s3_endpoint.startswith("http:"), "timeout": "120s"},
                 retry_config={"max_retries": 2, "retry_timeout": timedelta(seconds=10)},
                 **options,
             )
+
+    @property
+    def _store(self) -> S3Store:
+        if self._problem:
+            raise AccessDeniedError(self._problem)
+        return self._opened
 
     async def put(self, key: str, data: bytes) -> str:
         """One PutObject: an interrupted multipart upload would leave its parts behind."""
@@ -63,17 +84,50 @@ class S3ObjectStore:
             return bytes(await result.bytes_async())
 
     async def list(self, prefix: str = "") -> AsyncIterator[ObjectInfo]:
-        """The matching objects. obstore lists by whole segments, so the rest of the prefix is a filter."""
+        """The matching objects. obstore lists by whole segments, so the rest of the prefix is a filter.
+
+        One key with an empty segment fails a listing. Then only the subfolders that match are entered.
+        """
+        folder, listed = folder_of(prefix), set()
+        try:
+            async for each in self._under(folder, prefix):
+                listed.add(each.key)
+                yield each
+        except _OddKeyError:
+            async for each in self._by_subfolder(folder, prefix):
+                if each.key not in listed:
+                    yield each
+
+    async def _under(self, folder: str, prefix: str) -> AsyncIterator[ObjectInfo]:
         with _translated():
-            async for page in self._store.list(folder_of(prefix) or None, chunk_size=500):
-                for each in page:
-                    if each["path"].startswith(prefix):
-                        yield ObjectInfo(each["path"], each["size"], (each["e_tag"] or "").strip('"'))
+            async for page in self._store.list(folder or None, chunk_size=500):
+                for each in _matching(page, prefix):
+                    yield each
+
+    async def _by_subfolder(self, folder: str, prefix: str) -> AsyncIterator[ObjectInfo]:
+        with _translated():
+            level = await self._store.list_with_delimiter_async(folder or None)
+        for each in _matching(level["objects"], prefix):
+            yield each
+        for name in level["common_prefixes"]:
+            if name.startswith(prefix):
+                async for each in self._under(name, prefix):
+                    yield each
 
     async def delete(self, key: str) -> None:
         """Delete the object if it exists."""
         with contextlib.suppress(NoSuchKeyError), _translated():
             await self._store.delete_async(checked_key(key))
+
+
+class _OddKeyError(ObjectStoreError):
+    pass
+
+
+def _matching(page: Iterable[ObjectMeta], prefix: str) -> Iterator[ObjectInfo]:
+    for each in page:
+        if each["path"].startswith(prefix):
+            yield ObjectInfo(each["path"], each["size"], (each["e_tag"] or "").strip('"'))
 
 
 def _credentials(settings: Settings) -> dict[str, Any]:
@@ -85,6 +139,17 @@ def _credentials(settings: Settings) -> dict[str, Any]:
         "credential_provider": lambda: {**key, "token": None, "expires_at": None},
         "skip_signature": not settings.s3_access_key_id,
     }
+
+
+def _ambient_problem() -> str:
+    """Why obstore must not fall back to the instance's role. It knows neither of these two variables."""
+    if any(all(map(os.environ.get, names)) for names in _AMBIENT_SOURCES):
+        return ""
+    if os.environ.get("AWS_PROFILE"):
+        return "s3_ambient_credentials does not read AWS_PROFILE; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
+        return "s3_ambient_credentials finds no credentials in the environment, and AWS_EC2_METADATA_DISABLED is true"
+    return ""
 
 
 @contextlib.contextmanager
@@ -100,6 +165,10 @@ def _error_of(error: Exception) -> ObjectStoreError:
     text = " ".join(str(error).partition("Debug source")[0].split())
     if "<Code>NoSuchBucket<" in text:
         return NoSuchBucketError("The specified bucket does not exist (Service: Amazon S3; Status Code: 404)")
+    if any(sign in text for sign in ("Received redirect without LOCATION", "PermanentRedirect", "HeaderMalformed")):
+        return ObjectStoreError("The bucket is in another region; set s3_region and s3_endpoint to that region's")
+    if "contained empty path segment" in text or "contained illegal character sequence" in text:
+        return _OddKeyError(f"A key cannot be listed; rename it, or choose a longer prefix: {text[-400:]}")
     if isinstance(error, FileNotFoundError | exceptions.NotFoundError):
         return NoSuchKeyError(text[:500])
     if isinstance(error, exceptions.PermissionDeniedError | exceptions.UnauthenticatedError) or "403 Forbidden" in text:

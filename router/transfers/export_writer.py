@@ -2,6 +2,7 @@
 
 The checkpoint has a constant size. It names the last file's receipt, a temporary object that holds the file's manifest
 entry and names the receipt before it. Data files have random names, so a replaced worker cannot overwrite one.
+Only a worker that resumes reads from the bucket. If it may not, it starts over.
 """
 
 from __future__ import annotations
@@ -95,18 +96,26 @@ class ExportWriter:
         self._clock = clock
         self._random = random
         self._save = save
+        self._receipts: dict[str, _Receipt] = {}
 
     async def write(self, source: RecordSource, state: ExportState) -> ExportState:
         """Complete the export from a checkpoint. Raises ObjectStoreError and the errors of `source`."""
+        if state.receipt and not state.published:
+            try:
+                await self._files(state)
+            except AccessDeniedError:  # a write-only bucket does not give the receipts back
+                state = ExportState()
         if not state.written:
             await self._store.put(self._export.key("_started"), b"")
             state = await self._write_data(source, state)
+        files = None
         if not state.published:
-            for key, data in manifests(self._export, await self._files(state), state.size, self._clock.wall()).items():
+            files = await self._files(state)
+            for key, data in manifests(self._export, files, state.size, self._clock.wall()).items():
                 await self._store.put(key, data)
             await self._save(state := msgspec.structs.replace(state, published=True))
-        with contextlib.suppress(AccessDeniedError):  # the export is valid in a bucket that forbids deleting
-            await self._delete_leftovers()
+        with contextlib.suppress(AccessDeniedError):  # the export is valid in a bucket that forbids deleting or listing
+            await self._delete_leftovers(files)
         return state
 
     async def _write_data(self, source: RecordSource, state: ExportState) -> ExportState:
@@ -124,20 +133,24 @@ class ExportWriter:
         name = self._random.bytes(8)
         receipt = _Receipt(await file.upload(self._store, self._export.data_key(name)), state.receipt)
         await self._store.put(self._export.key(_RECEIPTS + name.hex()), msgspec.json.encode(receipt))
+        self._receipts[name.hex()] = receipt
         await self._save(state := msgspec.structs.replace(state, receipt=name.hex()))
         return state
 
     async def _files(self, state: ExportState) -> list[DataFile]:
         files, name = [], state.receipt
         while name:
-            receipt = msgspec.json.decode(await self._store.get(self._export.key(_RECEIPTS + name)), type=_Receipt)
+            if name not in self._receipts:
+                data = await self._store.get(self._export.key(_RECEIPTS + name))
+                self._receipts[name] = msgspec.json.decode(data, type=_Receipt)
+            receipt = self._receipts[name]
             files.append(receipt.file)
             name = receipt.previous
         return files[::-1]
 
-    async def _delete_leftovers(self) -> None:
+    async def _delete_leftovers(self, files: list[DataFile] | None) -> None:
         """Delete the receipts, and the files of interrupted workers: ImportTable reads the folder, not the manifest."""
-        kept = {file.key for file in data_files(await self._store.get(self._export.key(FILES)))}
+        kept = {file.key for file in files or data_files(await self._store.get(self._export.key(FILES)))}
         for prefix in (self._export.data_prefix, self._export.key(_RECEIPTS)):
             for key in [each.key async for each in self._store.list(prefix) if each.key not in kept]:
                 await self._store.delete(key)

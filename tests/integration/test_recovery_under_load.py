@@ -105,7 +105,7 @@ def test_twenty_moments_around_a_split_and_the_death_of_a_leader(tmp_path):
         assert load.differences([before, (split["started"], split["ended"]), between, death, after]) == []
 
 
-@pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS")
+@pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS: run tools/seaweed")
 def test_moments_around_the_death_of_the_s3_server(tmp_path):
     with Seaweed(tmp_path) as server:
         server.client.create_bucket(Bucket="vault")

@@ -8,14 +8,17 @@ import time
 import pytest
 
 from tests.integration.seaweed import Seaweed
-from tests.integration.test_transfers import ended, items, lines, start_import
+from tests.integration.test_transfers import ended, items, lines, new_table, start_import
 from tests.unit.test_object_stores import check_contract
 from trizone import Cluster
 from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.objects.store import AccessDeniedError, NoSuchBucketError
 from trizone.cluster.settings import Settings
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS: run tools/seaweed"),
+]
 
 
 @pytest.fixture(scope="module")
@@ -55,3 +58,12 @@ def test_an_export_continues_after_the_server_was_killed(server, monkeypatch):
         copy = ended(client, start_import(client, "data", prefix, InputCompressionType="GZIP"))
         assert copy["ImportedItemCount"] == 1_000
         assert items(client, copy["TableArn"]) == items(client, table)
+
+
+def test_a_bucket_with_object_lock_takes_exports(server):
+    server.client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    with Cluster(settings=server.settings) as cluster:
+        client = cluster.client()
+        table = new_table(client, 3)
+        done = ended(client, client.export_table_to_point_in_time(TableArn=table, S3Bucket="locked"))
+        assert (done["ExportStatus"], done["ItemCount"]) == ("COMPLETED", 3)
