@@ -13,6 +13,8 @@ NO_CODINGS = frozenset((b"", b"identity", b"amz-1.0"))
 """Codings that need no decoding. The last is old SDKs' name for the protocol."""
 GZIP_MEMBERS_MAX = 16
 """The limit on concatenated gzip members, since each one copies the rest of the body."""
+CODINGS_MAX = 3
+"""The limit on codings of one body, since each may yield a body of the largest size."""
 
 COMPRESSED_SIZE_MIN = 4096
 """Shorter responses stay plain. DynamoDB starts at about 5 kB (aio-libs/aiobotocore#57)."""
@@ -40,10 +42,10 @@ def decompress(body: bytes, codings: bytes, size_max: int) -> bytes | None:
 
     Stops once the result is longer than `size_max`.
     """
-    for name in reversed(codings.lower().split(b",")):
-        name = name.strip()
-        if name in NO_CODINGS:
-            continue
+    names = [name for name in map(bytes.strip, codings.lower().split(b",")) if name not in NO_CODINGS]
+    if len(names) > CODINGS_MAX:
+        return None
+    for name in reversed(names):
         inflated = _inflated(body, WINDOWS.get(name), size_max)
         if inflated is None or len(inflated) > size_max:
             return inflated

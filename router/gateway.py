@@ -14,7 +14,6 @@ from itertools import count
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 import msgspec
-import orjson
 
 from trizone.cluster import request_feed
 from trizone.cluster.clock import Clock
@@ -26,7 +25,7 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
-from trizone.dynamo.errors import ApiError, internal, serialization, unknown_operation
+from trizone.dynamo.errors import ApiError, internal, unknown_operation
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.context import RequestContext
@@ -39,6 +38,7 @@ from trizone.router.http_messages import (
     plain_response,
 )
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
+from trizone.router.request_body import decoded
 from trizone.router.request_records import message_of, tables_of
 from trizone.router.shapes.validation import OperationShape
 from trizone.router.unsupported import UnsupportedOperations
@@ -157,7 +157,7 @@ class Gateway:
             shape, journey.plan = self._named(received, journey)
             journey.operation = shape.operation
             account, journey.caller = self._authenticated(received)
-            journey.body = body = _decoded(received.body)
+            journey.body = body = decoded(received.body, shape)
             shape.validate(body)
             journey.context = self._context(received, journey, account)
             if (faults := self._faults) is not None and faults.active:
@@ -425,17 +425,6 @@ class _RequestHandler:
 # --- bodies ---
 
 _NOTHING: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
-
-
-def _decoded(text: bytes) -> dict[str, Any]:
-    """Decode a request body as a JSON object. Raises ApiError."""
-    try:
-        body = orjson.loads(text)
-    except orjson.JSONDecodeError:
-        raise serialization("") from None
-    if type(body) is not dict:
-        raise serialization("Start of list found where not expected" if type(body) is list else "")
-    return body
 
 
 _ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

@@ -9,6 +9,7 @@ from typing import Any
 from trizone.dynamo import number, values
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.tree import Arithmetic, IfNotExists, ListAppend, Operand, Path, Size, Value
+from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
 from trizone.dynamo.values import AttributeValue, Item
 
 
@@ -52,7 +53,10 @@ def _computed(operand: Operand, item: Item, slots: Sequence[AttributeValue]) -> 
         case Arithmetic(operator, left, right):
             return _sum(operator, value_of(left, item, slots), value_of(right, item, slots))
         case ListAppend(first, second):
-            return _concatenation(value_of(first, item, slots), value_of(second, item, slots))
+            joined = _concatenation(value_of(first, item, slots), value_of(second, item, slots))
+            if joined is not None and len(joined["L"]) > ITEM_SIZE_MAX:  # PartiQL can nest calls, which multiply it
+                raise update_too_large()
+            return joined
     raise AssertionError(operand)
 
 

@@ -16,9 +16,10 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.operands import incorrect_type, value_at, value_of
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.tree import Action, Add, Path, Remove, Set, Update
-from trizone.dynamo.item import value_depth
+from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large, value_depth, value_size
 from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, sorted_members, too_deep
 
+_FEW_ACTIONS = 3
 _SETS = ("SS", "NS", "BS")
 
 
@@ -35,7 +36,8 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
     Raises a ValidationException with DynamoDB's text if the update cannot be applied to the item.
     """
     # Errors are reported in this order: wrong types, invalid paths, missing attributes.
-    results = [_result(action, item, values) for action in tree]
+    few = len(tree) <= _FEW_ACTIONS
+    results = [_result(action, item, values) for action in tree] if few else _bounded_results(tree, item, values)
     paths = tuple([action.path for action in tree])
     if (changed := _with_top_level_values(item, paths, results)) is not None:
         return UpdateResult(changed, paths)
@@ -81,6 +83,18 @@ def creates_item(tree: Update) -> bool:
 
 
 # --- the new value at each path, computed from the old item; None removes it ---
+
+
+def _bounded_results(tree: Update, item: Item, values: Sequence[AttributeValue]) -> list[AttributeValue | None]:
+    """Hundreds of actions may each copy one large attribute, so this stops once the collections alone are too large."""
+    results, size = [], 0
+    for action in tree:
+        results.append(result := _result(action, item, values))
+        if result is not None and "S" not in result and "N" not in result:
+            size += value_size(result)
+            if size > ITEM_SIZE_MAX:
+                raise update_too_large()
+    return results
 
 
 def _result(action: Action, item: Item, values: Sequence[AttributeValue]) -> AttributeValue | None:

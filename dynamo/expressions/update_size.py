@@ -28,7 +28,7 @@ class UpdateSize:
 
     def __init__(self, update: Update) -> None:
         self._fixed = _EXPRESSION_SIZE
-        self._slots: list[int] = []  # one for each use of a value
+        self._slots: dict[int, int] = {}  # how often each value is used
         for action in update:
             self._fixed += _path_size(action.path)
             if isinstance(action, Set | Add):
@@ -40,8 +40,8 @@ class UpdateSize:
     def with_values(self, values: Sequence[AttributeValue]) -> int:
         """Bytes of the expression with these values, in slot order."""
         size = self._fixed
-        for slot in self._slots:
-            size += value_size(values[slot])
+        for slot, uses in self._slots.items():
+            size += uses * value_size(values[slot])
         return size
 
     def _count(self, operand: Operand) -> None:
@@ -49,7 +49,7 @@ class UpdateSize:
         while waiting:
             match waiting.pop():
                 case Value(slot):
-                    self._slots.append(slot)
+                    self._slots[slot] = self._slots.get(slot, 0) + 1
                 case Path() as path:
                     self._fixed += _path_size(path)
                 case Arithmetic(_, left, right):

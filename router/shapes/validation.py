@@ -56,10 +56,27 @@ class Shape:
 class OperationShape:
     """The input of one operation."""
 
-    def __init__(self, operation: str, shape: Shape | None, names_table: bool) -> None:
+    def __init__(self, operation: str, shape: Shape | None, names_table: bool, model: dict[str, Any]) -> None:
+        self._model = model
         self.operation = operation
         self._shape = shape
         self._names_table = names_table
+
+    def has_more_members(self, body: dict[str, Any], limit: int) -> bool:
+        """Whether the lists and maps of an unchecked request, outside items and attribute values, exceed `limit`."""
+        waiting: list[tuple[str, Any]] = [(self._shape.name, body)] if self._shape else []
+        while waiting:
+            name, value = waiting.pop()
+            entry = self._model[name]
+            if name in ("AttributeValue", "PutItemInputAttributeMap") or not isinstance(value, dict | list):
+                continue
+            if entry["type"] == "structure" and isinstance(value, dict):
+                waiting += [(entry["members"][each], value[each]) for each in entry["members"] if each in value]
+            elif inner := entry.get("member", entry.get("value")):
+                if (limit := limit - len(value)) < 0:
+                    return True
+                waiting += [(inner, each) for each in (value.values() if isinstance(value, dict) else value)]
+        return False
 
     def validate(self, body: dict[str, Any]) -> None:
         """Check a request and drop null and unknown members, which DynamoDB ignores. Raises ApiError."""
@@ -94,7 +111,8 @@ def compile_service(service: dict[str, Any], prefix: str = "") -> dict[str, Oper
         members = service["shapes"][name]["members"] if name else {}
         # GetShardIterator and similar operations name streams; global table operations name other resources.
         names_table = members.get("TableName") == "TableArn"
-        operations[operation] = OperationShape(prefix + operation, compiler.shape(name) if name else None, names_table)
+        shape = compiler.shape(name) if name else None
+        operations[operation] = OperationShape(prefix + operation, shape, names_table, service["shapes"])
     return operations
 
 

@@ -275,6 +275,7 @@ def test_a_body_that_inflates_to_too_much(pieces: int) -> None:
         ("gzip", gzip.compress(b"payload", mtime=0) + b"more"),
         ("gzip", gzip.compress(b"", mtime=0) * 100_000),
         ("zstd", b"payload"),
+        (",".join(["deflate"] * 4), zlib.compress(zlib.compress(zlib.compress(zlib.compress(b"payload"))))),
     ],
 )
 def test_a_body_that_does_not_inflate(coding: str, body: bytes) -> None:

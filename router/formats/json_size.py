@@ -1,0 +1,26 @@
+"""Counts the values in JSON text without building them: two bytes of text can take a hundred in memory."""
+
+from __future__ import annotations
+
+from typing import Final
+
+_PIECE_BYTES: Final = 1 << 20
+
+
+def has_more_values(text: bytes, limit: int) -> bool:
+    """Whether the text has more than `limit` commas and opening brackets outside its strings. It may be incomplete."""
+    if len(text) <= limit or _marks(text) <= limit:
+        return False
+    text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
+    count = quotes = 0
+    for at in range(0, len(text), _PIECE_BYTES):
+        parts = text[at : at + _PIECE_BYTES].split(b'"')
+        count += _marks(b"".join(parts[quotes % 2 :: 2]))
+        if count > limit:
+            return True
+        quotes += len(parts) - 1
+    return False
+
+
+def _marks(text: bytes) -> int:
+    return len(text) - len(text.translate(None, b",[{"))
