@@ -14,6 +14,8 @@ from trizone.router.formats.export_lines import ExportFormat
 
 SUMMARY: Final = "manifest-summary.json"
 FILES: Final = "manifest-files.json"
+NAME_LETTERS: Final = 13
+"""A data file's name has this many letters that stand for its export, and as many random ones."""
 
 
 class DataFile(msgspec.Struct, frozen=True, rename="camel"):
@@ -120,4 +122,4 @@ def _md5(data: bytes) -> bytes:
 
 
 def _letters(data: bytes) -> str:
-    return b32encode(data).decode()[:13].lower()
+    return b32encode(data).decode()[:NAME_LETTERS].lower()

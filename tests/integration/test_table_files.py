@@ -112,10 +112,17 @@ def test_an_export_is_checked_against_its_manifest(client, table, tmp_path, name
     file.unlink()
     assert "is missing" in table("import", tmp_path, "--name", name, "--append")[1]
     file.with_suffix("").write_text(lines([9]))
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, "it has 1 row, and its manifest says 2" in output) == (1, True)
+    file.with_suffix("").write_text(lines([8, 9]))
+    file.with_name(f"{file.name[:13]}leftover.json").write_text(lines([7]))
     assert table("import", tmp_path, "--name", name, "--append")[0] == 0
     assert [item["pk"]["N"] for item in items(client, name)] == ["8", "9"]
-    next(tmp_path.rglob("manifest-summary.json")).unlink()
-    assert "unfinished" in table("import", tmp_path)[1]
+    next(tmp_path.rglob("manifest-files.json")).write_text("")
+    assert "lists 0 of its 2 items" in table("import", tmp_path, "--name", name, "--append")[1]
+    for marker in ("manifest-summary.json", "_started"):
+        next(tmp_path.rglob(marker)).unlink()
+        assert "unfinished" in table("import", tmp_path)[1]
 
 
 def test_incremental_exports_are_applied_after_the_newest_full_one(client, table, tmp_path, name):
@@ -138,6 +145,9 @@ def test_incremental_exports_are_applied_after_the_newest_full_one(client, table
     code, output = table("import", tmp_path, "--schema", tmp_path / "described.json", "--name", name)
     assert (code, output.count("no export has the changes")) == (0, 1)
     assert [item["pk"]["N"] for item in items(client, name)] == ["1", "4"]
+    write(9.5, 11)
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, output.count("may keep an outdated state")) == (1, 1)
 
 
 @pytest.mark.usefixtures("table")

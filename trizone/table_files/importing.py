@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import islice
@@ -14,6 +15,7 @@ import orjson
 from trizone.api_client import ApiClient
 from trizone.cluster.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.item import KEY_NAME_SIZE_MAX
 from trizone.dynamo.table import ScalarType, Table
 from trizone.errors import CommandError
 from trizone.router.formats.reader import read_rows
@@ -30,6 +32,8 @@ REQUEST_WRITES: Final = 25
 ROUND_WRITES: Final = 1_000
 ROUND_BYTES: Final = 8 << 20
 SAMPLE_ROWS: Final = 100
+SAMPLE_NAMES: Final = 10_000
+MESSAGE_LENGTH_MAX: Final = 1_000
 
 
 def import_table(client: ApiClient, arguments: argparse.Namespace) -> int:
@@ -124,7 +128,8 @@ class _Input:
         types: dict[str, str] = {}
         for _, row in islice(self._rows(keys, {}), SAMPLE_ROWS):
             for name, value in row.item.items() if isinstance(row.item, dict) else ():
-                if isinstance(value, dict) and (kinds := value.keys() & {"S", "N", "B"}):
+                has_room = name in keys or (len(types) < SAMPLE_NAMES and len(name) <= KEY_NAME_SIZE_MAX)
+                if has_room and isinstance(value, dict) and (kinds := value.keys() & {"S", "N", "B"}):
                     types.setdefault(name, min(kinds))
         return types
 
@@ -143,7 +148,9 @@ class _Input:
     def rounds(self, table: Table) -> Iterator[list[Any]]:
         """Lists of write requests with distinct keys. Only the last may be empty."""
         writes, length = {}, 0
+        found: Counter[Path] = Counter()
         for path, row in self._rows(table.keys.attributes, table.attribute_types):
+            found[path] += 1
             try:
                 write = None if row.error else put_of(table, row.item)
             except ApiError as error:
@@ -151,7 +158,7 @@ class _Input:
             if write is None:
                 self.errors += 1
                 advice = " (name its --encoding, such as cp1252)" if NOT_UTF8 in row.error else ""
-                warn(f"{path}:{row.line}: {row.error}{advice}")
+                warn(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
                 continue
             request = b'{"DeleteRequest":{"Key":%b}}' if row.deleted else b'{"PutRequest":{"Item":%b}}'
             writes[write.key] = orjson.Fragment(request % write.item)
@@ -159,6 +166,9 @@ class _Input:
             if (length := length + len(write.item)) >= ROUND_BYTES or len(writes) >= ROUND_WRITES:
                 yield [writes[key] for key in sorted(writes)]  # so that most requests reach one partition
                 writes, length = {}, 0
+        for path, _ in self.source.files:
+            if (expected := self.source.counts.get(path, found[path])) != found[path]:
+                self.source.doubt(f"{path}: it has {counted(found[path], 'row')}, and its manifest says {expected}")
         yield list(writes.values())
 
     def _rows(self, keys: tuple[str, ...], types: dict[str, ScalarType]) -> Iterator[tuple[Path, FileRow]]:

@@ -13,7 +13,7 @@ import msgspec
 
 from trizone.cluster.text_files import TextError, decode_text
 from trizone.errors import CommandError
-from trizone.router.formats.manifests import FILES, SUMMARY, data_files
+from trizone.router.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
 from trizone.router.formats.rows import Format
 from trizone.table_files.progress import warn
 from trizone.table_files.schema import SCHEMA_FILE
@@ -32,13 +32,22 @@ FORMATS: Final[dict[str, Format]] = {
 
 @dataclass
 class Source:
-    """What to import. `damaged` counts files that differ from their manifest."""
+    """What to import. `damaged` counts the reasons why the table may differ from the exported one.
+
+    `counts` has the number of records that a manifest gives for each file.
+    """
 
     name: str
     schema: Path | None
     files: list[tuple[Path, Format]] = field(default_factory=list)
     incremental: bool = False
     damaged: int = 0
+    counts: dict[Path, int] = field(default_factory=dict)
+
+    def doubt(self, text: str) -> None:
+        """Warn, and make the command end with 1."""
+        warn(text)
+        self.damaged += 1
 
 
 class _Summary(msgspec.Struct, rename="camel"):
@@ -50,6 +59,7 @@ class _Summary(msgspec.Struct, rename="camel"):
     export_time: str = ""
     export_from_time: str = ""
     export_to_time: str = ""
+    item_count: int | None = None
 
     @property
     def name(self) -> str:
@@ -71,7 +81,7 @@ def find_source(path: Path, name: str | None, forced: Format | None, schema: Pat
     summaries = {
         file.parent: _read(file, msgspec.json.Decoder(_Summary).decode) for file in files if file.name == SUMMARY
     }
-    for folder in sorted({file.parent for file in files if file.name == "_started"} - summaries.keys()):
+    for folder in sorted({file.parent for file in files if file.name in ("_started", FILES)} - summaries.keys()):
         if not summaries:
             raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
         warn(f"{folder}: skipped, because the export is unfinished")
@@ -127,30 +137,50 @@ def _exports(root: Path, summaries: dict[Path, _Summary], name: str | None, sche
     base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
     source, reached = Source(base.name, schema or _schema_in(base_folder, root)), base.export_time
     if reached:
-        _add_export(source, base_folder / FILES, base_folder / "data", base.output_format)
+        _add_export(source, base_folder / FILES, base_folder / "data", base)
         added = sorted(set(_files_in(base_folder / "data")) - {file for file, _ in source.files})
-        _add_files(source, added, None)
+        _add_files(source, _without_leftovers(added, source), None)
     else:
         warn(f"{root}: there is no full export, so only the changed items are imported")
     for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
         if each.export_to_time > reached and each.table_id == base.table_id:
             if "" < reached < each.export_from_time:
                 warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
-            _add_export(source, folder / FILES, folder.resolve().parent / "data", each.output_format)
+            elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
+                source.doubt(
+                    f"{folder}: it begins at {each.export_from_time}, before the export that ends at {reached}, so "
+                    "items may keep an outdated state; export again from that time"
+                )
+            _add_export(source, folder / FILES, folder.resolve().parent / "data", each)
             source.incremental, reached = True, each.export_to_time
     return source
 
 
-def _add_export(source: Source, manifest: Path, data: Path, kind: Format) -> None:
+def _without_leftovers(added: list[Path], source: Source) -> list[Path]:
+    """An export's files all begin alike. One that the manifest lacks is an unpacked copy, or of an interrupted run."""
+    starts = {file.name[:NAME_LETTERS] for file, _ in source.files}
+    for file in added:
+        if file.name[:NAME_LETTERS] in starts:
+            warn(f"{file}: skipped, because the manifest does not list it")
+    return [file for file in added if file.name[:NAME_LETTERS] not in starts]
+
+
+def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -> None:
     """Only the last part of a key counts, because people download exports without their prefix."""
-    for entry in _read(manifest, data_files):
+    entries, kind = _read(manifest, data_files), summary.output_format
+    listed = sum(entry.item_count for entry in entries)
+    if summary.item_count is not None and listed < summary.item_count:
+        raise CommandError(
+            printable(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
+        )
+    for entry in entries:
         path = data / PurePosixPath(entry.key).name
+        source.counts[path] = source.counts[path.with_suffix("")] = entry.item_count
         if path.is_file():
             with path.open("rb") as file:
                 digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
             if b64encode(digest).decode() != entry.md5_checksum:
-                warn(f"{path}: the checksum differs from the manifest's")
-                source.damaged += 1
+                source.doubt(f"{path}: the checksum differs from the manifest's")
             source.files.append((path, kind))
         elif (unpacked := path.with_suffix("")).is_file():
             source.files.append((unpacked, kind))
