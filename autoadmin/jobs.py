@@ -11,14 +11,10 @@ from trizone.autoadmin.catalog import Catalog, CatalogChange
 from trizone.autoadmin.record_changes import with_records
 from trizone.autoadmin.view import View
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import INDEX_JOB, JOBS, Job, PartProgress, index_job_id
+from trizone.cluster.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX, INDEX_JOB, JOBS, Job, PartProgress, index_job_id
 from trizone.cluster.topology import CatalogTable, Partition, Topology
 from trizone.cluster.wire import node_pb2
 
-ENDED_JOBS_MAX = 200
-"""Of each kind."""
-ENDED_JOBS_KEPT_S = 90 * 86_400
-"""As long as DynamoDB lists exports and imports."""
 _HASH_BYTES = 16
 
 

@@ -12,6 +12,10 @@ from trizone.cluster.records import RecordKind, Value
 
 JobState: TypeAlias = Literal["RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
 
+ENDED_JOBS_MAX = 200
+"""Of each kind."""
+ENDED_JOBS_KEPT_S = 90 * 86_400
+"""As long as DynamoDB lists exports and imports."""
 INDEX_JOB = "index"
 _NO_DETAIL = msgspec.Raw(b"{}")
 

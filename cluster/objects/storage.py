@@ -13,6 +13,8 @@ from trizone.cluster.settings import Settings
 
 BUCKETS = "buckets"
 """The folder of a local archive that belongs to users. Nothing in it is part of the archive."""
+IMPORTS = "imports"
+"""The folder of the archive with the error logs of imports."""
 
 
 class ObjectStorage(Protocol):
@@ -60,8 +62,8 @@ class ConfiguredStorage:
         return FolderStore(self._folder / BUCKETS / name, reserve=lambda _: self._settings.archive_reserve_bytes)
 
     def _archive_reserve(self, key: str) -> int:
-        """Only items and changes must leave the reserve, because pruning them takes a new manifest."""
-        return self._settings.archive_reserve_bytes if "/data/" in key else 0
+        """Items, changes and error logs must leave the reserve. Pruning takes a new manifest, so manifests need not."""
+        return self._settings.archive_reserve_bytes if "/data/" in key or key.startswith(f"{IMPORTS}/") else 0
 
     def _s3(self, bucket: str, prefix: str = "", kms_key: str | None = None) -> ObjectStore:
         from trizone.cluster.objects.s3 import S3ObjectStore  # most processes never need obstore

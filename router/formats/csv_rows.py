@@ -8,7 +8,17 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
-from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions, Rows
+from trizone.router.formats.json_rows import has_too_many_values
+from trizone.router.formats.rows import (
+    RECORD_BYTES_MAX,
+    RECORD_TOO_LARGE,
+    TOO_MANY_VALUES,
+    VALUES_MAX,
+    FileError,
+    FileRow,
+    ReadOptions,
+    Rows,
+)
 from trizone.router.formats.streams import NOT_UTF8, is_decoded, peek_lines
 from trizone.router.formats.typed_csv import Column, parse_header, parse_item
 
@@ -26,28 +36,32 @@ def csv_rows(lines: Iterator[str], options: ReadOptions) -> Rows:
         skipped, delimiter = _find_header(start, options)
         padded = any(0 < each.count(delimiter) == each.count(delimiter + " ") for each in start[skipped : skipped + 1])
         lines = islice(lines, skipped, None)
-    names = _checked(options.header)
-    columns: list[Column] = []
+    header = _Header(options.header, options) if options.header else None
     for line, cells in _records(_Lines(lines, skipped), delimiter, padded):
         if isinstance(cells, csv.Error):
             yield FileRow(line, error=f"The row is not valid CSV: {cells}", malformed=True)
         elif not (text := "".join(cells)).strip():
             yield None
-        elif not names:
-            names = _checked([cell.strip() for cell in cells] if options.lenient else cells)
-            columns = parse_header(names) if options.lenient and not set(options.keys) & set(names) else []
+        elif len(cells) - cells.count("") > VALUES_MAX // 2:
+            yield FileRow(line, error=TOO_MANY_VALUES, malformed=header is None)
+        elif header is None:
+            header = _Header([cell.strip() for cell in cells] if options.lenient else cells, options)
         elif not is_decoded(text):
             yield FileRow(line, error=NOT_UTF8)
-        elif options.lenient and cells == names and len(names) > 1:
+        elif options.lenient and cells == header.names and len(cells) > 1:
             yield FileRow(line, error="The row repeats the header")
         else:
-            yield _row(line, names, columns, cells, options)
+            yield _row(line, header, cells, options)
 
 
-def _row(line: int, names: list[str], columns: list[Column], cells: list[str], options: ReadOptions) -> FileRow:
-    if any(cells[len(names) :]) or any(names[len(cells) :]):
+def _row(line: int, header: _Header, cells: list[str], options: ReadOptions) -> FileRow:
+    names, columns = header.names, header.columns
+    if any(cells[len(names) :]) or len(cells) < header.width:
         return FileRow(line, error=f"The header has {len(names)} columns, and the row has {len(cells)}")
     if columns:
+        nested = (cell for (_, kind), cell in zip(columns, cells, strict=False) if kind not in ("S", "N", "B"))
+        if has_too_many_values("".join(nested), options):
+            return FileRow(line, error=TOO_MANY_VALUES)
         try:
             return FileRow(line, parse_item(columns, cells))
         except ValueError as error:
@@ -57,12 +71,27 @@ def _row(line: int, names: list[str], columns: list[Column], cells: list[str], o
     return FileRow(line, error="The row has a value in a column without a name") if "" in item else FileRow(line, item)
 
 
-def _checked(names: Sequence[str]) -> list[str]:
-    if not is_decoded("".join(names)):
-        raise FileError(NOT_UTF8)
-    if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
-        raise FileError(f"The header has the column {repeated[0]!r} twice")
-    return list(names)
+class _Header:
+    """`columns` are those of typed CSV. `width` counts the columns up to the last that has a name."""
+
+    def __init__(self, names: Sequence[str], options: ReadOptions) -> None:
+        """Raises FileError."""
+        if len(names) > VALUES_MAX:
+            raise FileError(TOO_MANY_VALUES)
+        if not is_decoded("".join(names)):
+            raise FileError(NOT_UTF8)
+        if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
+            raise FileError(f"The header has the column {repeated[0][:200]!r} twice")
+        self.names = list(names)
+        self.width = max((number for number, name in enumerate(names, 1) if name), default=0)
+        self.columns: list[Column] = (
+            parse_header(names) if options.lenient and not set(options.keys) & set(names) else []
+        )
+        if not options.lenient and (missing := set(options.keys) - set(names)):
+            raise FileError(
+                f"The header lacks the key column {min(missing)!r}; check its case and the delimiter. "
+                f"It begins with {names[0][:200]!r}"
+            )
 
 
 def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
@@ -106,6 +135,8 @@ class _Lines:
     def __next__(self) -> str:
         if self._length > RECORD_BYTES_MAX:
             raise csv.Error(RECORD_TOO_LARGE)
+        if len(self._record) > VALUES_MAX:
+            raise csv.Error("The record has more lines than an item of 400 KB can hold")
         if self._record and self._unread:
             # The failed record was inside quotes here too. Following it again from each line takes quadratic time.
             raise csv.Error(self._failure)

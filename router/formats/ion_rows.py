@@ -6,12 +6,14 @@ import io
 from base64 import b64encode
 from collections.abc import Mapping
 from decimal import Decimal
+from itertools import count
 from typing import Any
 
 from amazon.ion.simple_types import IonPyBool, IonPyNull, IonPySymbol
 
 from trizone.dynamo.values import AttributeValue
-from trizone.router.formats.ion_parser import ion_values
+from trizone.router.formats.ion_binary import NO_VALUE, VERSION_MARKER, AnnotatedList, binary_values
+from trizone.router.formats.ion_parser import text_values
 from trizone.router.formats.rows import FileRow, ReadOptions, Rows, row_of
 
 _SETS = {f"$dynamodb_{kind}": kind for kind in ("SS", "NS", "BS")}
@@ -19,8 +21,13 @@ _SETS = {f"$dynamodb_{kind}": kind for kind in ("SS", "NS", "BS")}
 
 def ion_rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
     """One row for each top-level value. Raises FileError at a syntax error."""
-    for number, value in enumerate(ion_values(content, options.encoding), 1):
-        yield _row(number, value, options)
+    if content.peek(len(VERSION_MARKER)).startswith(VERSION_MARKER):
+        values = binary_values(content, options.values_max)
+    else:
+        values = text_values(content, options.encoding, options.values_max)
+    numbers = count(1)
+    for value in values:
+        yield None if value is NO_VALUE else _row(next(numbers), value, options)
 
 
 def _row(number: int, value: Any, options: ReadOptions) -> FileRow:
@@ -58,9 +65,10 @@ def _tagged(value: Any) -> AttributeValue:
 
 def _list_or_set(value: list[Any]) -> AttributeValue:
     members = [_tagged(each) for each in value]
-    for annotation in getattr(value, "ion_annotations", ()):
-        if kind := _SETS.get(annotation.text):
+    in_text = (each.text for each in getattr(value, "ion_annotations", ()))
+    for annotation in value.annotations if isinstance(value, AnnotatedList) else in_text:
+        if kind := _SETS.get(annotation or ""):
             if any(kind[0] not in member for member in members):
-                raise ValueError(f"A list with the annotation {annotation.text} has a member of another type")
+                raise ValueError(f"A list with the annotation {annotation} has a member of another type")
             return {kind: [member[kind[0]] for member in members]}
     return {"L": members}

@@ -15,6 +15,9 @@ Compression: TypeAlias = Literal["NONE", "GZIP", "ZSTD"]
 RECORD_BYTES_MAX: Final = 4 << 20
 """An item of 400 KB takes up to 2.9 MB as JSON."""
 RECORD_TOO_LARGE: Final = "The record is larger than 4 MB"
+VALUES_MAX: Final = 420_000
+"""Each value adds at least one byte to an item's size. The rest is for the members around the item."""
+TOO_MANY_VALUES: Final = "The record has more values than an item of 400 KB can hold"
 
 
 class FileError(Exception):
@@ -36,6 +39,11 @@ class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
     keys: tuple[str, ...] = ()
     encoding: str = ""
     lenient: bool = False
+
+    @property
+    def values_max(self) -> int:
+        """Of one record. That of an incremental export may have two items."""
+        return VALUES_MAX * (2 if self.lenient else 1)
 
 
 class FileRow(msgspec.Struct):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 import io
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import chain, islice
 from typing import IO, Any
 
@@ -13,25 +13,28 @@ from isal import igzip, isal_zlib
 
 from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, Compression, FileError
 
+FRAMES_MAX = 20_000
+"""Of zstd, in one record. Each takes microseconds, even if it is empty."""
 NOT_UTF8 = "The text is not valid UTF-8"
 _MAGIC: dict[bytes, Compression] = {b"\x1f\x8b": "GZIP", b"\x28\xb5\x2f\xfd": "ZSTD"}
 
 
 def compression_of(start: bytes) -> Compression:
     """The compression of a file that begins with these four bytes."""
+    if start[1:4] == b"\x2a\x4d\x18" and start[0] >> 4 == 5:  # a skippable frame, as pzstd writes first
+        return "ZSTD"
     return next((name for magic, name in _MAGIC.items() if start.startswith(magic)), "NONE")
 
 
-def decompressed(file: IO[bytes], compression: Compression) -> io.BufferedReader:
-    """The file's content. Reading raises FileError if it is damaged or truncated."""
-    return io.BufferedReader(_Decompressor(file, compression))
+class Decompressor(io.RawIOBase):
+    """A file's content. Reading raises FileError if it is damaged or truncated. Reset `frames` after each record."""
 
-
-class _Decompressor(io.RawIOBase):
     def __init__(self, file: IO[bytes], compression: Compression) -> None:
+        self.frames = 0
+        self._file = file
         self._compression = compression
         self._errors: tuple[type[Exception], ...] = ()
-        self._read = file.read
+        self._read: Callable[[int], bytes] = file.read
         if compression == "GZIP":
             self._read = igzip.GzipFile(fileobj=file, mode="rb").read1  # type: ignore[no-untyped-call]
             self._errors = (EOFError, igzip.BadGzipFile, isal_zlib.error)  # type: ignore[assignment]
@@ -40,13 +43,32 @@ class _Decompressor(io.RawIOBase):
                 from compression import zstd
             else:
                 from backports import zstd
-            self._read = zstd.ZstdFile(file).read1
+            self._new_frame, self._frame = zstd.ZstdDecompressor, zstd.ZstdDecompressor()
+            self._read = self._read_zstd
             self._errors = (EOFError, zstd.ZstdError)
 
+    def _read_zstd(self, length: int, /) -> bytes:
+        data = b""
+        while not data:
+            if self._frame.eof:
+                if not (packed := self._frame.unused_data or self._file.read(io.DEFAULT_BUFFER_SIZE)):
+                    break
+                self._frame, self.frames = self._new_frame(), self.frames + 1
+                if self.frames > FRAMES_MAX:
+                    raise FileError("The record has too many ZSTD frames")
+            elif not self._frame.needs_input:
+                packed = b""
+            elif not (packed := self._file.read(io.DEFAULT_BUFFER_SIZE)):
+                raise EOFError("it ends within a frame")
+            data = self._frame.decompress(packed, length)
+        return data
+
     def readable(self) -> bool:
+        """Always."""
         return True
 
     def readinto(self, buffer: Any) -> int:
+        """Fill the start of the buffer."""
         try:
             data = self._read(len(buffer))
         except self._errors as error:
@@ -70,12 +92,15 @@ def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
     return io.TextIOWrapper(content, encoding, errors="surrogateescape", newline="")
 
 
-def text_lines(content: io.BufferedReader, encoding: str = "", length_max: int = RECORD_BYTES_MAX) -> Iterator[str]:
-    """The lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError."""
+def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) -> Iterator[str]:
+    """The lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
+
+    A line longer than `cut_at` comes in pieces. Without that, one of more than `RECORD_BYTES_MAX` is an error.
+    """
     text = text_of(content, encoding)
     try:
-        while line := text.readline(length_max + 1):
-            if len(line) > length_max:
+        while line := text.readline(cut_at or RECORD_BYTES_MAX + 1):
+            if len(line) > RECORD_BYTES_MAX and not cut_at:
                 raise FileError(RECORD_TOO_LARGE)
             yield line
     except UnicodeError as error:
@@ -83,7 +108,7 @@ def text_lines(content: io.BufferedReader, encoding: str = "", length_max: int =
 
 
 def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[str]]:
-    """The first lines, and all lines. A FileError is raised only after the lines before it."""
+    """The first lines (fewer if they are long), and all lines. A FileError is raised after the lines before it."""
     start: list[str] = []
 
     def replay(error: FileError) -> Iterator[str]:
@@ -91,7 +116,11 @@ def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[st
         raise error
 
     try:
-        start.extend(islice(lines, count))
+        length = 0
+        for line in islice(lines, count):
+            start.append(line)
+            if (length := length + len(line)) > RECORD_BYTES_MAX:
+                break
     except FileError as error:
         return start, replay(error)
     return start, chain(start, lines)

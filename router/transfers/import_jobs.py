@@ -3,30 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import logging
-from dataclasses import dataclass
 from typing import Final
 
-import msgspec
-
-from trizone.cluster.objects.store import ObjectStore
 from trizone.router.formats.manifests import under
 from trizone.router.formats.rows import ReadOptions
 from trizone.router.jobs.new_table import create_table, open_table
 from trizone.router.jobs.run import JobFailedError, JobRun, TableDeletedError
 from trizone.router.transfers.buckets import output_bucket
-from trizone.router.transfers.file_load import BadRow, FileLoad, list_objects, position_of
-from trizone.router.transfers.transfer import Transfer, TransferCounts
+from trizone.router.transfers.error_logs import ErrorLog, ImportLog
+from trizone.router.transfers.file_load import FileLoad, list_objects, position_of
+from trizone.router.transfers.transfer import Transfer
 
 IMPORT_MIN_S = 0.5
 """Clients expect an import to be in progress right after the call: only then does a retry get the same import."""
-LOGGED_ROWS_MAX: Final = 100
 BAD_ROWS: Final = (
     "Some of the items failed validation checks and were not imported. "
     "Please check CloudWatch error logs for more details."
 )
-
-_log = logging.getLogger(__name__)
 
 
 async def run_import(run: JobRun) -> None:
@@ -62,10 +55,9 @@ async def _fill_new_table(run: JobRun, transfer: Transfer) -> None:
         delimiter=csv.get("Delimiter", ","),
         header=tuple(csv.get("HeaderList", ())),
         types=table.attribute_types,
+        keys=table.keys.attributes,
     )
-    errors = _ErrorLog(
-        source["S3Bucket"], {"importArn": transfer.arn}, run.context.storage.archive, "imports", transfer.id
-    )
+    errors = ImportLog(source["S3Bucket"], transfer, run.context.storage.archive, run.context.clock)
     await FileLoad(run, bucket, objects, options, errors.add).load()
 
 
@@ -83,27 +75,5 @@ async def run_bulk_put(run: JobRun) -> None:
     objects = await list_objects(bucket, source.get("S3KeyPrefix", ""))
     objects = [each for each in objects if not each.key.startswith(f"{folder}/{transfer.id}/")]
     options = ReadOptions(format=source["InputFormat"], compression=source["InputCompressionType"])
-    errors = _ErrorLog(source["S3Bucket"], {"bulkOperationArn": transfer.arn}, store, folder, transfer.id)
+    errors = ErrorLog(source["S3Bucket"], transfer, store, folder)
     await FileLoad(run, bucket, objects, options, errors.add, transfer.request.get("MaxWriteRequestUnits", 0)).load()
-
-
-@dataclass(frozen=True)
-class _ErrorLog:
-    """Writes bad rows to `store` in the form of DynamoDB's CloudWatch log, and the first ones to the router's log."""
-
-    input_bucket: str
-    arn: dict[str, str]
-    store: ObjectStore | None
-    folder: str
-    transfer_id: str
-
-    async def add(self, before: TransferCounts, rows: list[BadRow]) -> None:
-        for row in rows[: max(0, LOGGED_ROWS_MAX - before.errors)]:
-            _log.warning("%r, line %d, is not imported: %r", row.key, row.line, row.message, extra=self.arn)
-        if self.store is not None:
-            lines = msgspec.json.Encoder().encode_lines(map(self._entry, rows))
-            await self.store.put(f"{self.folder}/{self.transfer_id}/errors/{before.items:012d}.json", lines)
-
-    def _entry(self, row: BadRow) -> dict[str, object]:
-        pointer = {"bucket": self.input_bucket, "key": row.key, "itemIndex": row.item_index, "line": row.line}
-        return {"itemS3Pointer": pointer, **self.arn, "errorMessages": [row.message]}

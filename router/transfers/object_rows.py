@@ -41,7 +41,7 @@ class ObjectRows(io.RawIOBase):
                 index += 1
             if self._is_short():
                 await self._fetch()
-            elif step % SLICE_ROWS == 0:
+            elif row is None or index <= skip or step % SLICE_ROWS == 0:  # the caller pauses only for rows that it gets
                 await asyncio.sleep(0)
 
     def readinto(self, buffer: Any) -> int:

@@ -15,8 +15,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from trizone import Cluster
+from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.keys import partition_hash
+from trizone.router.transfers.error_logs import ErrorLog, ImportLog, prune_import_logs
 
 KEYS = {
     "AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "N"}],
@@ -199,12 +201,45 @@ def test_bad_rows_fail_an_import_and_the_good_rows_stay(client, bucket, archive)
     assert error["errorMessages"] == ["One or more parameter values were invalid: Missing the key pk in the item"]
 
 
+def test_error_logs_are_bounded_and_go_with_their_jobs(client, bucket, archive, monkeypatch):
+    monkeypatch.setattr(ImportLog, "ROWS_MAX", 700)
+    monkeypatch.setattr(ErrorLog, "ROWS_MAX", 5)
+    expired, foreign = (archive / "imports" / name / "errors/0.json" for name in ("01600000000000-00000000", "notes"))
+    for file in (expired, foreign):
+        file.parent.mkdir(parents=True)
+        file.write_text("")
+    (bucket / "in").write_text(lines(["x"] * 2000))
+    done = ended(client, start_import(client, bucket.name))
+    logs = (archive / "imports" / done["ImportArn"].rpartition("/")[2]).rglob("*.json")
+    assert (done["ErrorCount"], sum(log.read_text().count("\n") for log in logs)) == (2000, 700)
+    assert (expired.exists(), foreign.exists()) == (False, True)
+    assert ended(client, start_bulk(client, new_table(client), bucket))["FailedItemCount"] == 2000
+    assert [log.read_text().count("\n") for log in bucket.glob("out/**/*.json")] == [5]
+
+
+async def test_only_the_logs_of_the_newest_imports_are_kept():
+    store, keys = MemoryObjectStore(), [f"imports/{time:014d}-00000000/errors/0.json" for time in range(203)]
+    for key in keys:
+        await store.put(key, b"")
+    await prune_import_logs(store, now=1)
+    assert sorted([each.key async for each in store.list()]) == keys[3:]
+
+
+def test_an_import_goes_on_when_its_log_has_no_room(client, bucket, archive, monkeypatch):
+    (bucket / "in").write_text(lines(["x", 1]))
+    monkeypatch.setattr("trizone.cluster.objects.folder._free_bytes", lambda _: 1 << 20)
+    done = ended(client, start_import(client, bucket.name))
+    assert (done["FailureCode"], done["ImportedItemCount"]) == ("ItemValidationError", 1)
+    assert not (archive / "imports" / done["ImportArn"].rpartition("/")[2]).exists()
+
+
 def test_csv_obeys_the_delimiter_and_the_last_row_of_a_key_wins(client, bucket):
     (bucket / "sheet.csv").write_bytes(b'\xef\xbb\xbfpk;note\r\n1;old\r\n;\r\n1.0;"a\r\nb"\r\n')
     options = {"Csv": {"Delimiter": ";"}}
     done = ended(client, start_import(client, bucket.name, InputFormat="CSV", InputFormatOptions=options))
     assert items(client, done["TableArn"]) == [{"pk": {"N": "1"}, "note": {"S": "a\r\nb"}}]
-    assert ended(client, start_import(client, bucket.name, InputFormat="CSV"))["ImportedItemCount"] == 0
+    undelimited = ended(client, start_import(client, bucket.name, InputFormat="CSV"))
+    assert (undelimited["ImportedItemCount"], undelimited["ErrorCount"]) == (0, 1)
     with pytest.raises(client.exceptions.ResourceInUseException):
         start_import(client, bucket.name, name=done["TableCreationParameters"]["TableName"])
 

@@ -96,6 +96,24 @@ async def test_the_configured_key_is_used_whatever_the_environment_has(server, m
     assert "ambient" not in str(headers)
 
 
+@pytest.mark.parametrize(("name", "value"), [("AWS_EC2_METADATA_DISABLED", "True"), ("AWS_PROFILE", "work")])
+async def test_the_environment_can_rule_out_the_metadata_service(server, monkeypatch, name, value):
+    monkeypatch.setenv(name, value)
+    storage = ConfiguredStorage(Settings(cluster_id="c", s3_endpoint=server.url, s3_ambient_credentials=True))
+    for call in (
+        storage.bucket("b").get("key"),
+        storage.bucket("b").put("key", b""),
+        anext(storage.bucket("b").list()),
+    ):
+        with pytest.raises(AccessDeniedError, match=name):
+            await call
+    assert server.requests == []
+    for variable in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
+        monkeypatch.setenv(variable, "ambient")
+    ((path, headers),) = await requests_with(server, s3_ambient_credentials=True)
+    assert (path, "Credential=ambient/" in headers["authorization"]) == ("/b/key", True)
+
+
 async def test_the_operator_can_ask_for_the_metadata_service(server):
     assert (await requests_with(server, s3_ambient_credentials=True))[0][0].startswith("/metadata/")
 
@@ -109,7 +127,11 @@ async def test_items_and_exports_leave_the_disks_reserve_and_manifests_may_use_i
     storage = ConfiguredStorage(Settings(cluster_id="c", archive=tmp_path.as_uri(), archive_reserve_bytes=1 << 60))
     (tmp_path / "buckets/mine").mkdir(parents=True)
     folder = TableFolder(storage.archive, "root", 7)
-    for store, key in ((storage.archive, folder.data + "run"), (storage.bucket("mine"), "export")):
+    for store, key in (
+        (storage.archive, folder.data + "run"),
+        (storage.bucket("mine"), "export"),
+        (storage.archive, "imports/1/errors/0.json"),
+    ):
         with pytest.raises(ObjectStoreError, match="archive_reserve_bytes"):
             await store.put(key, b"x")
     await storage.archive.put(folder.manifests + "next", b"x")

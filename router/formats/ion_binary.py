@@ -1,0 +1,229 @@
+"""Parses binary Ion 1.0, by the format's specification, at a bounded cost for each top-level value.
+
+amazon.ion cannot be stopped inside a value or a symbol table, and its C extension crashes at a name that is not UTF-8.
+"""
+
+from __future__ import annotations
+
+import io
+import struct
+from collections.abc import Iterator
+from decimal import Decimal
+from typing import Any, Final
+
+from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, TOO_MANY_VALUES, FileError
+
+VERSION_MARKER: Final = b"\xe0\x01\x00\xea"
+NO_VALUE: Final = object()
+"""Stands for padding, a version marker or a symbol table."""
+NUMBER_TOO_LONG: Final = "A number has more than 1,000 digits"
+
+_NUMBER_BYTES_MAX: Final = 416
+_SYMBOL_BYTES_MAX: Final = 64 << 20
+"""Of all symbols that are in use at once, with `_SYMBOL_BYTES` for each."""
+_SYMBOL_BYTES: Final = 64
+_TABLE: Final = "$ion_symbol_table"
+_SYSTEM_SYMBOLS: Final = (
+    *(None, "$ion", "$ion_1_0", _TABLE, "name", "version", "imports", "symbols", "max_id", "$ion_shared_symbol_table"),
+)
+(_PAD, _BOOL, _POSITIVE, _NEGATIVE, _FLOAT, _DECIMAL, _TIME, _SYMBOL) = range(8)
+(_STRING, _CLOB, _BLOB, _LIST, _SEXP, _STRUCT, _ANNOTATED) = range(8, 15)
+_LONG, _NULL = 14, 15
+
+
+class AnnotatedList(list[Any]):
+    """A list with the texts of its annotations."""
+
+    annotations: tuple[str | None, ...] = ()
+
+
+class _Foreign:
+    """A value for which DynamoDB has no type."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __repr__(self) -> str:
+        return self._name
+
+
+def binary_values(content: io.BufferedReader, values_max: int) -> Iterator[Any]:
+    """The top-level values, and `NO_VALUE`. Raises FileError."""
+    parser = _BinaryParser(values_max)
+    try:
+        while data := _top_level(content):
+            yield parser.parse(data)
+    except (ValueError, ArithmeticError, IndexError, struct.error, RecursionError) as error:
+        raise FileError(f"Invalid Ion: {error}") from error
+
+
+def _top_level(content: io.BufferedReader) -> bytes:
+    """The bytes of the next value; none at the end."""
+    if not (head := content.read(1)):
+        return b""
+    if head[0] == VERSION_MARKER[0]:
+        return head + content.read(len(VERSION_MARKER) - 1)
+    if _has_long_length(head[0]):
+        while (byte := content.read(1)) and (head := head + byte)[-1] < 0x80 and len(head) < 12:
+            pass
+    start, end = _extent(head, 0)
+    if end > RECORD_BYTES_MAX:
+        raise FileError(RECORD_TOO_LARGE)
+    return head + content.read(end - start)
+
+
+def _has_long_length(descriptor: int) -> bool:
+    return descriptor & 15 == _LONG or descriptor == _STRUCT << 4 | 1
+
+
+def _extent(data: bytes, at: int) -> tuple[int, int]:
+    """Where the content of the value at `at` begins and ends."""
+    descriptor = data[at]
+    if _has_long_length(descriptor):
+        length, at = _unsigned(data, at + 1)
+        return at, at + length
+    empty = descriptor & 15 == _NULL or descriptor >> 4 == _BOOL
+    return at + 1, at + 1 + (0 if empty else descriptor & 15)
+
+
+def _unsigned(data: bytes, at: int) -> tuple[int, int]:
+    """A VarUInt, and the place after it."""
+    number = 0
+    for end, byte in enumerate(data[at : at + 10], at + 1):
+        number = number << 7 | byte & 0x7F
+        if byte & 0x80:
+            return number, end
+    raise ValueError("a length or symbol does not end")
+
+
+class _BinaryParser:
+    def __init__(self, values_max: int) -> None:
+        self._values_max = values_max
+        self._symbols: list[str | None] = list(_SYSTEM_SYMBOLS)
+        self._data = b""
+        self._left = self._symbol_bytes = 0
+
+    def parse(self, data: bytes) -> Any:
+        if data == VERSION_MARKER:
+            self._take_table({})
+            return NO_VALUE
+        self._data, self._left = data, self._values_max
+        value, _ = self._value(0, len(data))
+        if data[0] >> 4 == _ANNOTATED:
+            names, at = self._annotations(_extent(data, 0)[0])
+            if names[0] == _TABLE and data[at] >> 4 == _STRUCT:
+                self._take_table(value or {})
+                return NO_VALUE
+        return NO_VALUE if data[0] >> 4 == _SYMBOL and value == "$ion_1_0" else value
+
+    def _take_table(self, table: dict[str | None, Any]) -> None:
+        imports, symbols = table.get("imports"), table.get("symbols")
+        for each in imports if isinstance(imports, list) else ():
+            if isinstance(each, dict) and each.get("name", "$ion") != "$ion":
+                raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
+        if imports != _TABLE:
+            self._symbols, self._symbol_bytes = list(_SYSTEM_SYMBOLS), 0
+        added = [each if isinstance(each, str) else None for each in symbols] if isinstance(symbols, list) else []
+        self._symbols += added
+        self._symbol_bytes += sum(_SYMBOL_BYTES + len(each or "") for each in added)
+        if self._symbol_bytes > _SYMBOL_BYTES_MAX:
+            raise FileError("The symbol table is larger than 64 MB")
+
+    def _value(self, at: int, limit: int) -> tuple[Any, int]:
+        """The value at `at`, and the place after it."""
+        kind, size = divmod(self._data[at], 16)
+        start, end = _extent(self._data, at)
+        if end > limit or kind > _ANNOTATED or (kind == _ANNOTATED and size in (0, 1, 2, _NULL)):
+            raise ValueError("a value is cut off or damaged")
+        if kind == _ANNOTATED:
+            return self._annotated(start, end), end
+        self._spend(1)
+        if size == _NULL:
+            return None, end
+        if kind >= _LIST:
+            return self._struct(start, end) if kind == _STRUCT else self._list(start, end), end
+        return self._scalar(kind, size, self._data[start:end]), end
+
+    def _scalar(self, kind: int, size: int, content: bytes) -> Any:
+        if kind >= _STRING:
+            return content.decode() if kind == _STRING else content
+        if kind == _PAD:
+            return NO_VALUE
+        if len(content) > _NUMBER_BYTES_MAX:
+            raise FileError(NUMBER_TOO_LONG)
+        if kind == _BOOL:
+            return (False, True)[size]
+        if kind == _FLOAT:
+            return struct.unpack(">f" if size == 4 else ">d", content)[0] if content else 0.0
+        if kind == _DECIMAL:
+            return _decimal(content) if content else Decimal(0)
+        if kind == _TIME:
+            return _Foreign("a timestamp")
+        number = int.from_bytes(content)
+        if kind == _SYMBOL:
+            return _Foreign("a symbol without text") if (text := self._text(number)) is None else text
+        if kind == _NEGATIVE and not number:
+            raise ValueError("an integer is negative zero")
+        return number if kind == _POSITIVE else -number
+
+    def _list(self, at: int, end: int) -> list[Any]:
+        members = []
+        while at < end:
+            value, at = self._value(at, end)
+            if value is not NO_VALUE:
+                members.append(value)
+        return members
+
+    def _struct(self, at: int, end: int) -> dict[str | None, Any]:
+        members = {}
+        while at < end:
+            name, at = _unsigned(self._data, at)
+            value, at = self._value(at, end)
+            if value is not NO_VALUE:
+                members[self._text(name)] = value
+        return members
+
+    def _annotated(self, at: int, end: int) -> Any:
+        names, at = self._annotations(at)
+        if self._data[at] >> 4 == _ANNOTATED:
+            raise ValueError("an annotation is damaged")
+        value, at = self._value(at, end)
+        if at != end or value is NO_VALUE:
+            raise ValueError("an annotation is damaged")
+        if isinstance(value, list):
+            value = AnnotatedList(value)
+            value.annotations = names
+        return value
+
+    def _annotations(self, at: int) -> tuple[tuple[str | None, ...], int]:
+        length, at = _unsigned(self._data, at)
+        self._spend(max(0, length - 3))  # that of a set is free
+        names, end = [], at + length
+        while at < end:
+            number, at = _unsigned(self._data, at)
+            names.append(self._symbol(number))
+        return tuple(names), at
+
+    def _text(self, number: int) -> str | None:
+        """Each use of a symbol adds its text to the item's size."""
+        text = self._symbol(number)
+        self._spend(len(text or ""))
+        return text
+
+    def _symbol(self, number: int) -> str | None:
+        if number >= len(self._symbols):
+            raise ValueError(f"the symbol {number} is not defined")
+        return self._symbols[number]
+
+    def _spend(self, values: int) -> None:
+        self._left -= values
+        if self._left < 0:
+            raise FileError(TOO_MANY_VALUES)
+
+
+def _decimal(content: bytes) -> Decimal:
+    """The exponent is a VarInt and the coefficient an Int: the first bit of each number is its sign."""
+    exponent, at = _unsigned(bytes([content[0] & 0xBF]) + content[1:10], 0)
+    digits = content[at:] or b"\0"
+    coefficient = int.from_bytes(bytes([digits[0] & 0x7F]) + digits[1:])
+    return Decimal(f"{'-' * (digits[0] >> 7)}{coefficient}E{-exponent if content[0] & 0x40 else exponent}")

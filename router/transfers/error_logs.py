@@ -1,0 +1,81 @@
+"""Writes the bad rows of bulk puts and imports in the form of DynamoDB's CloudWatch log, within fixed limits."""
+
+from __future__ import annotations
+
+import logging
+import re
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.clock import Clock
+from trizone.cluster.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX
+from trizone.cluster.objects.storage import IMPORTS
+from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
+from trizone.router.transfers.file_load import BadRow
+from trizone.router.transfers.transfer import Transfer, TransferCounts
+
+LOGGED_ROWS_MAX: Final = 100
+_IMPORT_KEY: Final = re.compile(rf"{IMPORTS}/((\d{{14}})-[0-9a-f]{{8}})/errors/\d+\.json")
+"""An import's id begins with its start in milliseconds."""
+
+_log = logging.getLogger(__name__)
+
+
+class ErrorLog:
+    """Writes the first bad rows of a bulk put to `store`, and fewer to the router's log."""
+
+    ROWS_MAX = 100_000
+    _ARN = "bulkOperationArn"
+
+    def __init__(self, input_bucket: str, transfer: Transfer, store: ObjectStore | None, folder: str) -> None:
+        self._input_bucket = input_bucket
+        self._arn = {self._ARN: transfer.arn}
+        self._store = store
+        self._folder = f"{folder}/{transfer.id}/errors"
+
+    async def add(self, before: TransferCounts, rows: list[BadRow]) -> None:
+        """Raises ObjectStoreError."""
+        for row in rows[: max(0, LOGGED_ROWS_MAX - before.errors)]:
+            _log.warning("%r, line %d, is not imported: %r", row.key, row.line, row.message, extra=self._arn)
+        if self._store is not None and (rows := rows[: max(0, self.ROWS_MAX - before.errors)]):
+            lines = msgspec.json.Encoder().encode_lines(map(self._entry, rows))
+            await self._write(self._store, f"{self._folder}/{before.items:012d}.json", lines)
+
+    async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
+        await store.put(key, lines)
+
+    def _entry(self, row: BadRow) -> dict[str, object]:
+        pointer = {"bucket": self._input_bucket, "key": row.key, "itemIndex": row.item_index, "line": row.line}
+        return {"itemS3Pointer": pointer, **self._arn, "errorMessages": [row.message]}
+
+
+class ImportLog(ErrorLog):
+    """The log of an import, in the archive. Nobody asked for it, so an archive without room does not stop the job."""
+
+    ROWS_MAX = 10_000
+    _ARN = "importArn"
+
+    def __init__(self, input_bucket: str, transfer: Transfer, archive: ObjectStore | None, clock: Clock) -> None:
+        super().__init__(input_bucket, transfer, archive, IMPORTS)
+        self._clock = clock
+        self._pruned = False
+
+    async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
+        try:
+            if not self._pruned:
+                await prune_import_logs(store, self._clock.wall())
+                self._pruned = True
+            await store.put(key, lines)
+        except ObjectStoreError as error:
+            _log.warning("the import goes on without its error log: %s", error, extra=self._arn)
+            self._store = None
+
+
+async def prune_import_logs(archive: ObjectStore, now: float) -> None:
+    """Delete the logs that have outlived their jobs. The ids decide, because clusters may share an archive."""
+    files = [match async for each in archive.list(f"{IMPORTS}/") if (match := _IMPORT_KEY.fullmatch(each.key))]
+    newest = set(sorted({file[1] for file in files})[-ENDED_JOBS_MAX:])
+    for file in files:
+        if file[1] not in newest or now - int(file[2]) / 1000 > ENDED_JOBS_KEPT_S:
+            await archive.delete(file[0])
