@@ -15,13 +15,14 @@ from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, TOO_
 
 VERSION_MARKER: Final = b"\xe0\x01\x00\xea"
 NO_VALUE: Final = object()
-"""Stands for padding, a version marker or a symbol table."""
+"""Stands for padding, a version marker, a symbol table, or a pause within a long value."""
 NUMBER_TOO_LONG: Final = "A number has more than 1,000 digits"
 
 _NUMBER_BYTES_MAX: Final = 416
 _SYMBOL_BYTES_MAX: Final = 64 << 20
 """Of all symbols that are in use at once, with `_SYMBOL_BYTES` for each."""
 _SYMBOL_BYTES: Final = 64
+_STEP_BYTES: Final = 8 << 10
 _TABLE: Final = "$ion_symbol_table"
 _SYSTEM_SYMBOLS: Final = (
     *(None, "$ion", "$ion_1_0", _TABLE, "name", "version", "imports", "symbols", "max_id", "$ion_shared_symbol_table"),
@@ -52,8 +53,8 @@ def binary_values(content: io.BufferedReader, values_max: int) -> Iterator[Any]:
     parser = _BinaryParser(values_max)
     try:
         while data := _top_level(content):
-            yield parser.parse(data)
-    except (ValueError, ArithmeticError, IndexError, struct.error, RecursionError) as error:
+            yield from parser.parse(data)
+    except (ValueError, ArithmeticError, IndexError, struct.error) as error:
         raise FileError(f"Invalid Ion: {error}") from error
 
 
@@ -103,18 +104,21 @@ class _BinaryParser:
         self._data = b""
         self._left = self._symbol_bytes = 0
 
-    def parse(self, data: bytes) -> Any:
+    def parse(self, data: bytes) -> Iterator[Any]:
+        """Pauses, and then the value."""
         if data == VERSION_MARKER:
             self._take_table({})
-            return NO_VALUE
+            yield NO_VALUE
+            return
         self._data, self._left = data, self._values_max
-        value, _ = self._value(0, len(data))
-        if data[0] >> 4 == _ANNOTATED:
-            names, at = self._annotations(_extent(data, 0)[0])
-            if names[0] == _TABLE and data[at] >> 4 == _STRUCT:
-                self._take_table(value or {})
-                return NO_VALUE
-        return NO_VALUE if data[0] >> 4 == _SYMBOL and value == "$ion_1_0" else value
+        top: list[Any] = []
+        yield from self._fill(top)
+        value: Any = top[0] if top else NO_VALUE
+        names, kind, *_ = self._head(0, len(data))
+        if kind == _STRUCT and names[:1] == (_TABLE,):
+            self._take_table(value or {})
+            value = NO_VALUE
+        yield NO_VALUE if kind == _SYMBOL and value == "$ion_1_0" else value
 
     def _take_table(self, table: dict[str | None, Any]) -> None:
         imports, symbols = table.get("imports"), table.get("symbols")
@@ -129,20 +133,46 @@ class _BinaryParser:
         if self._symbol_bytes > _SYMBOL_BYTES_MAX:
             raise FileError("The symbol table is larger than 64 MB")
 
-    def _value(self, at: int, limit: int) -> tuple[Any, int]:
-        """The value at `at`, and the place after it."""
-        kind, size = divmod(self._data[at], 16)
+    def _fill(self, container: Any) -> Iterator[object]:
+        at, end, name, pause_at = 0, len(self._data), 0, _STEP_BYTES
+        parents: list[tuple[Any, int]] = []
+        while at < end or parents:
+            if at == end:
+                container, end = parents.pop()
+                continue
+            if at > pause_at:
+                pause_at = at + _STEP_BYTES
+                yield NO_VALUE
+            if in_struct := type(container) is dict:
+                name, at = _unsigned(self._data, at)
+            names, kind, size, start, at = self._head(at, end)
+            self._spend(1)
+            value: Any = None
+            if size != _NULL:
+                value = self._scalar(kind, size, self._data[start:at]) if kind < _LIST else _container(kind, names)
+            if value is NO_VALUE:
+                continue
+            if in_struct:
+                container[self._text(name)] = value
+            else:
+                container.append(value)
+            if kind >= _LIST and start < at:
+                parents.append((container, end))
+                container, at, end = value, start, at
+
+    def _head(self, at: int, limit: int) -> tuple[tuple[str | None, ...], int, int, int, int]:
+        """The annotations of the value at `at`, the two halves of its type descriptor, and its content's extent."""
+        names: tuple[str | None, ...] = ()
         start, end = _extent(self._data, at)
-        if end > limit or kind > _ANNOTATED or (kind == _ANNOTATED and size in (0, 1, 2, _NULL)):
+        if self._data[at] >> 4 == _ANNOTATED and end <= limit:
+            names, at = self._annotations(start)
+            start, inner_end = _extent(self._data, at)
+            if not names or inner_end != end or self._data[at] < _NULL:
+                raise ValueError("an annotation is damaged")
+        kind, size = divmod(self._data[at], 16)
+        if end > limit or kind >= _ANNOTATED:
             raise ValueError("a value is cut off or damaged")
-        if kind == _ANNOTATED:
-            return self._annotated(start, end), end
-        self._spend(1)
-        if size == _NULL:
-            return None, end
-        if kind >= _LIST:
-            return self._struct(start, end) if kind == _STRUCT else self._list(start, end), end
-        return self._scalar(kind, size, self._data[start:end]), end
+        return names, kind, size, start, end
 
     def _scalar(self, kind: int, size: int, content: bytes) -> Any:
         if kind >= _STRING:
@@ -165,35 +195,6 @@ class _BinaryParser:
         if kind == _NEGATIVE and not number:
             raise ValueError("an integer is negative zero")
         return number if kind == _POSITIVE else -number
-
-    def _list(self, at: int, end: int) -> list[Any]:
-        members = []
-        while at < end:
-            value, at = self._value(at, end)
-            if value is not NO_VALUE:
-                members.append(value)
-        return members
-
-    def _struct(self, at: int, end: int) -> dict[str | None, Any]:
-        members = {}
-        while at < end:
-            name, at = _unsigned(self._data, at)
-            value, at = self._value(at, end)
-            if value is not NO_VALUE:
-                members[self._text(name)] = value
-        return members
-
-    def _annotated(self, at: int, end: int) -> Any:
-        names, at = self._annotations(at)
-        if self._data[at] >> 4 == _ANNOTATED:
-            raise ValueError("an annotation is damaged")
-        value, at = self._value(at, end)
-        if at != end or value is NO_VALUE:
-            raise ValueError("an annotation is damaged")
-        if isinstance(value, list):
-            value = AnnotatedList(value)
-            value.annotations = names
-        return value
 
     def _annotations(self, at: int) -> tuple[tuple[str | None, ...], int]:
         length, at = _unsigned(self._data, at)
@@ -219,6 +220,16 @@ class _BinaryParser:
         self._left -= values
         if self._left < 0:
             raise FileError(TOO_MANY_VALUES)
+
+
+def _container(kind: int, annotations: tuple[str | None, ...]) -> Any:
+    if kind == _STRUCT:
+        return {}
+    if not annotations:
+        return []
+    members = AnnotatedList()
+    members.annotations = annotations
+    return members
 
 
 def _decimal(content: bytes) -> Decimal:

@@ -114,10 +114,20 @@ def test_binary_symbol_tables_are_appended_reset_and_bounded(monkeypatch):
     tables = VERSION_MARKER + symbol_table(b"Item") + b"\x01\x00" + symbol_table(b"id", append=True)
     found = read(tables + item + VERSION_MARKER + item, "ION")
     assert found[1] == {"id": {"N": "7"}}
-    assert "symbol 11 is not defined" in found[2]
+    assert "symbol 10 is not defined" in found[2]
     monkeypatch.setattr(ion_binary, "_SYMBOL_BYTES_MAX", 10_000)
     assert "symbol table is larger" in read(VERSION_MARKER + symbol_table(b"x" * 1000, append=True) * 10, "ION")[1]
     assert read(VERSION_MARKER + symbol_table(b"x" * 1000) * 10, "ION") == {}
+
+
+def test_binary_ion_pauses_within_a_long_value_and_takes_any_depth():
+    data = VERSION_MARKER + binary(11, b"\x20" * MANY)
+    assert list(read_rows(io.BytesIO(data), ReadOptions(format="ION"))).count(None) > 10
+    nested = b"\x20"
+    for _ in range(5000):
+        nested = binary(11, nested)
+    item = binary(13, b"\x8a" + binary(13, b"\x84" + nested))
+    assert read(VERSION_MARKER + symbol_table(b"Item") + item, "ION") == {1: "The value is nested too deeply"}
 
 
 def random_value(random: Random, depth: int = 0):
