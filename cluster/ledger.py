@@ -10,6 +10,8 @@ conditional writes to arrive decides an attempt permanently:
 Participants therefore learn only durable outcomes, and even an abandoned attempt gets one. Only the coordinator can
 commit, so it aborts by notifying the participants, without writing to the ledger.
 
+A coordinator whose prepares take long keeps changing the row, so that it is not presumed dead.
+
 A transaction within one partition is decided there, and only *claims* its token here, so that a different request with
 that token is refused whatever items it names. The row counts the claims. A cancelled transaction releases its claim.
 
@@ -71,7 +73,8 @@ class Row(msgspec.Struct, frozen=True):
     `attempt` is the committed attempt; if it is empty, only `refused` is known. `payload` is the hash of the client's
     request. `sizes` has, per action, the larger of the item's old and new size in DynamoDB's bytes. `at_ms` is the
     writer's wall-clock time of the last change, and `version` increases with every change. `claims` counts the
-    single-partition calls that may have succeeded with this payload.
+    single-partition calls that may have succeeded with this payload. `alive` is the attempt whose coordinator last
+    showed that it lives.
     """
 
     transaction: bytes
@@ -83,6 +86,7 @@ class Row(msgspec.Struct, frozen=True):
     at_ms: int = 0
     version: int = 0
     claims: int = 0
+    alive: bytes = b""
 
     def rejects(self, payload: bytes, now_ms: int) -> bool:
         """Whether the token belongs to a request with another payload."""
@@ -163,6 +167,16 @@ def refuse(transaction: bytes, attempt: bytes, now_ms: int) -> storage_pb2.Updat
     )
 
 
+def keep_alive(transaction: bytes, attempt: bytes, now_ms: int) -> storage_pb2.Update:
+    """Show that the attempt's coordinator lives. A claim's 10 minutes do not restart. Fails after a commit."""
+    return _update(
+        transaction,
+        "SET alive = :attempt, #at = if_not_exists(#at, :now) ADD version :one",
+        "attribute_not_exists(attempt)",
+        {":attempt": _binary(attempt), ":now": {"N": str(now_ms)}, ":one": {"N": "1"}},
+    )
+
+
 def claim(transaction: bytes, payload: bytes, now_ms: int) -> storage_pb2.Update:
     """Bind a free token to this payload. Fails if the token is claimed, or an attempt was committed under it."""
     return _update(
@@ -231,6 +245,7 @@ def row_of(body: bytes) -> Row | None:
         at_ms=int(item["at"]["N"]),
         version=int(item["version"]["N"]),
         claims=int(item["claims"]["N"]) if "claims" in item else 0,
+        alive=_bytes(item, "alive"),
     )
 
 

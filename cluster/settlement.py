@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from trizone.cluster import ledger
-from trizone.cluster.ledger import ItemLocation, ledger_call, row_in_the_way, row_of
+from trizone.cluster.ledger import ItemLocation, Row, ledger_call, row_in_the_way, row_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.requests.partition_map import RoutingView
 from trizone.cluster.topology import Topology
@@ -29,8 +29,16 @@ class SettlementCaller(RoutingView, Protocol):
         ...
 
 
-async def settle(caller: SettlementCaller, topology: Topology, transaction: bytes, attempt: bytes, now_ms: int) -> bool:
-    """Whether the attempt was committed. An undecided attempt is refused permanently.
+async def settle(
+    caller: SettlementCaller,
+    topology: Topology,
+    transaction: bytes,
+    attempt: bytes,
+    now_ms: int,
+    is_news: Callable[[Row], bool] = lambda _: False,
+) -> bool | None:
+    """Whether the attempt was committed. An undecided attempt is refused permanently, unless its row has a sign of life
+    that `is_news`: then the result is None.
 
     Raises ApiError if the ledger is unavailable.
     """
@@ -43,6 +51,8 @@ async def settle(caller: SettlementCaller, topology: Topology, transaction: byte
             return False
         if row is not None and row.attempt == attempt:
             return True
+        if row is not None and row.alive == attempt and is_news(row):
+            return None
         if row_in_the_way(await caller.call(ledger_call(table, ledger.refuse(transaction, attempt, now_ms)))) is None:
             return False
     raise internal("The transaction goes on changing")

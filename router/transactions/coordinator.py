@@ -24,6 +24,7 @@ from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progr
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.context import RequestContext
+from trizone.router.transactions.keep_alive import KeepAlive
 from trizone.router.transactions.requests import (
     Done,
     InProgress,
@@ -157,7 +158,11 @@ class Coordinator:
         """One attempt; None when another one must be made. Raises ApiError."""
         table = await self._ledger()
         attempt = self._context.random.bytes(16)
-        prepared = await self._executor.call_all(self._prepares(parts, attempt))
+        keep_alive = KeepAlive(self._context, table, self._identity.transaction, attempt)
+        try:
+            prepared = await self._executor.call_all(self._prepares(parts, attempt))
+        finally:
+            keep_alive.stop()
         first = single_round_outcome(self._members, prepared)
         if isinstance(first, Done):
             return first  # every part inherited the operation id, so none has set a mark

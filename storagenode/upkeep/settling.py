@@ -10,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from typing import Any
 
 from trizone.cluster import ledger
 from trizone.cluster.clock import Clock
-from trizone.cluster.ledger import ItemLocation
+from trizone.cluster.ledger import ItemLocation, Row
 from trizone.cluster.requests.executor import Executor as RequestExecutor
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.settlement import finish, settle
 from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology
@@ -28,15 +30,23 @@ SWEEP_SECONDS = 0.25
 CALM_SWEEPS = 4
 """While there are no marks, only one sweep in this many checks every partition."""
 MARK_SECONDS = 2.0
-"""A leader resolves a mark after observing it for this long.
+"""A leader resolves a mark after observing it for this long, or this long after its coordinator's last sign of life.
 
 This exceeds a typical failover, which a coordinator may be waiting for. Wall clocks are not used, since they may differ
-between leaders.
+between leaders. Followers count too, or frequent changes of the leader would keep a mark forever.
 """
 UNDER_WAY_MAX = 64
 """Attempts that are settled at the same time."""
 
 _log = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _Watch:
+    """Since when an attempt has shown no sign of life, and the version of its ledger row at the last one."""
+
+    since: float
+    version: int = 0
 
 
 class Settling:
@@ -56,7 +66,8 @@ class Settling:
         self._topology = topology
         self._requests = requests
         self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
-        self._seen: dict[int, dict[bytes, float]] = {}  # partition → attempt → since when
+        self._seen: dict[int, dict[bytes, _Watch]] = {}  # by partition and attempt
+        self._time = RunningTime(clock, 2 * SWEEP_SECONDS)
         self._ledger = LedgerSweep(clock, replicas.get, requests)
         self.settled = 0
 
@@ -70,18 +81,18 @@ class Settling:
                 self.sweep()
 
     def sweep(self) -> None:
-        """Check every partition led here once."""
+        """Check every partition once."""
+        seen, self._seen = self._seen, {}
         for hosted in self._replicas:
             partition = hosted.partition_id
             is_ledger = hosted.partition.schema is not None and hosted.partition.schema.internal == ledger.PURPOSE
-            if not (is_ledger or hosted.partition.marks or partition in self._seen):
+            if not (is_ledger or hosted.partition.marks):
                 continue
+            if hosted.partition.marks and hosted.partition.split is None:
+                self._sweep_marks(hosted, seen.get(partition, {}))
             if not hosted.owns_keys:
                 self._ledger.walks.pop(partition, None)
-                self._seen.pop(partition, None)
-                continue
-            self._sweep_marks(hosted)
-            if is_ledger:
+            elif is_ledger:
                 self._sweep_rows(hosted)
 
     def _start(self, hosted: HostedReplica, what: bytes, work: Coroutine[Any, Any, None]) -> None:
@@ -106,25 +117,27 @@ class Settling:
         if (hosted.partition_id, b"") not in self._under_way and (rows := self._ledger.next_expired(hosted)):
             self._start(hosted, b"", self._ledger.delete(hosted, rows))
 
-    def _sweep_marks(self, hosted: HostedReplica) -> None:
+    def _sweep_marks(self, hosted: HostedReplica, before: dict[bytes, _Watch]) -> None:
         attempts: dict[bytes, tuple[bytes, list[ItemLocation]]] = {}
         for key, mark in hosted.partition.marks.items():
             _, items = attempts.setdefault(mark.attempt, (mark.transaction, []))
             items.append(ItemLocation(hosted.table_id, key))
-        now = self._clock.boottime()
-        before = self._seen.get(hosted.partition_id, {})
-        seen = {attempt: before.get(attempt, now) for attempt in attempts}
-        if seen:
-            self._seen[hosted.partition_id] = seen
-        else:
-            self._seen.pop(hosted.partition_id, None)
-        for attempt, since in seen.items():
-            if now - since >= MARK_SECONDS:
+        now = self._time.now()
+        seen = self._seen[hosted.partition_id] = {attempt: before.get(attempt) or _Watch(now) for attempt in attempts}
+        for attempt, watch in seen.items():
+            if now - watch.since >= MARK_SECONDS and hosted.owns_keys:
                 transaction, items = attempts[attempt]
-                self._start(hosted, attempt, self._settle(transaction, attempt, items))
+                self._start(hosted, attempt, self._settle(transaction, attempt, items, watch))
 
-    async def _settle(self, transaction: bytes, attempt: bytes, items: list[ItemLocation]) -> None:
-        committed = await settle(self._requests, self._topology(), transaction, attempt, self._now_ms())
+    async def _settle(self, transaction: bytes, attempt: bytes, items: list[ItemLocation], watch: _Watch) -> None:
+        def is_news(row: Row) -> bool:
+            before, watch.version = watch.version, row.version
+            return before != row.version
+
+        committed = await settle(self._requests, self._topology(), transaction, attempt, self._now_ms(), is_news)
+        if committed is None:
+            watch.since = self._time.now()
+            return
         await finish(self._requests, attempt, items, commit=committed)
         _log.info("marks of a transaction that was left are %s", "committed" if committed else "cancelled")
 

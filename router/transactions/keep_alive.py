@@ -1,0 +1,46 @@
+"""Tells transaction recovery that a coordinator lives while its prepares take long.
+
+Recovery refuses an attempt whose marks are 2 s old. Under load that would cancel work that is nearly done.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Final
+
+from trizone.cluster import ledger
+from trizone.cluster.tasks import start
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
+from trizone.router.context import RequestContext
+
+PAUSE_SECONDS: Final = 0.75
+SECONDS_MAX: Final = 8.0
+"""Beyond this, a partition is probably unavailable, and the items that are marked in others should be freed."""
+
+
+class KeepAlive:
+    """Writes to the attempt's ledger row until `stop`. A quick attempt pays only for one timer."""
+
+    __slots__ = ("_work",)
+
+    def __init__(self, context: RequestContext, table: Table, transaction: bytes, attempt: bytes) -> None:
+        self._work: asyncio.TimerHandle | asyncio.Task[Exception | None] = asyncio.get_running_loop().call_later(
+            PAUSE_SECONDS, self._begin, context, table, transaction, attempt
+        )
+
+    def stop(self) -> None:
+        """Write no more."""
+        self._work.cancel()
+
+    def _begin(self, context: RequestContext, table: Table, transaction: bytes, attempt: bytes) -> None:
+        async def write() -> None:
+            until = context.clock.boottime() + SECONDS_MAX
+            while context.clock.boottime() < until:
+                update = ledger.keep_alive(transaction, attempt, int(context.clock.wall() * 1000))
+                with contextlib.suppress(ApiError):
+                    await context.executor.call(ledger.ledger_call(table, update))
+                await asyncio.sleep(PAUSE_SECONDS)
+
+        self._work = start(write)
