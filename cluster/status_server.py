@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Container
 from dataclasses import dataclass
 from urllib.parse import parse_qs
 
@@ -32,14 +32,20 @@ class StatusServer:
 
     /readyz asks `ready`, which depends on no peer of the same kind, so processes can be started one by one.
     /readyz?synced also asks `waiting_for`, which says what the process's replicas still lack, if anything.
+    /readyz?connected also asks `isolation`, which says why the process reaches none of the peers that it needs.
     """
 
     def __init__(
-        self, registry: CollectorRegistry, ready: Callable[[], bool], waiting_for: Callable[[], str] = lambda: ""
+        self,
+        registry: CollectorRegistry,
+        ready: Callable[[], bool],
+        waiting_for: Callable[[], str] = lambda: "",
+        isolation: Callable[[], Awaitable[str]] | None = None,
     ) -> None:
         self._registry = registry
         self._ready = ready
         self._waiting_for = waiting_for
+        self._isolation = isolation
         self._server: asyncio.Server | None = None
         self._address = ""
 
@@ -93,13 +99,15 @@ class StatusServer:
             case b"/healthz":
                 return _StatusResponse(200, b"ok\n")
             case b"/readyz":
-                return self._readiness(synced="synced" in parse_qs(query.decode("latin-1"), keep_blank_values=True))
+                return await self._readiness(parse_qs(query.decode("latin-1"), keep_blank_values=True))
         return _StatusResponse(404, b"there are /metrics, /healthz and /readyz\n")
 
-    def _readiness(self, *, synced: bool) -> _StatusResponse:
+    async def _readiness(self, forms: Container[str]) -> _StatusResponse:
         if not self._ready():
             return _StatusResponse(503, b"not ready yet\n")
-        if synced and (reason := self._waiting_for()):
+        if "connected" in forms and self._isolation is not None and (reason := await self._isolation()):
+            return _StatusResponse(503, f"{reason}\n".encode())
+        if "synced" in forms and (reason := self._waiting_for()):
             return _StatusResponse(503, f"{reason}\n".encode())
         return _StatusResponse(200, b"ready\n")
 

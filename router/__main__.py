@@ -31,7 +31,11 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
     clock, registry = SystemClock(), process_registry()
     transport = GrpcTransport(security_of(settings, ROUTER, clock.wall))
     router: Router | None = None
-    status = StatusServer(registry, lambda: router is not None and router.ready)
+
+    async def isolation() -> str:
+        return "" if router is None else await router.reachability.problem()
+
+    status = StatusServer(registry, lambda: router is not None and router.ready, isolation=isolation)
     try:
         await status.start(settings.metrics_listen)
         keyring = read_keyring(settings.key_file) if settings.key_file else None

@@ -36,6 +36,7 @@ from trizone.router.jobs.runner import JobRunner
 from trizone.router.limits import Limits
 from trizone.router.metrics import RequestMetrics
 from trizone.router.operations import REGISTRY
+from trizone.router.reachability import Reachability
 from trizone.router.reads.index_wait import IndexWaitingExecutor
 from trizone.router.request_queue import RequestQueue
 from trizone.router.scaling.operations import SCALING_REGISTRY
@@ -76,6 +77,7 @@ class Router:
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
+        self.reachability = Reachability(transport, lambda: self.catalog.topology, clock)
         self.executor = IndexWaitingExecutor(transport, self.catalog, clock, settings)
         known_keys = tuple(known_keys)
         self._file_users = [key.user for key in known_keys]
@@ -188,6 +190,7 @@ class Router:
         self._listeners = []
         await self._http.close(FINISH_SECONDS)
         await self.jobs.close()
+        await self.reachability.close()
         await self._gateway.close()
         await self._fault_agent.stop()
         await self.executor.close()

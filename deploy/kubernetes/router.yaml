@@ -85,9 +85,9 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: metrics }
+            httpGet: { path: "/readyz?connected", port: metrics }
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: 5
           resources:
             requests: { cpu: 500m, memory: 256Mi }
             limits: { memory: 1Gi }

@@ -160,3 +160,17 @@ async def test_only_the_synced_probe_waits_for_replicas() -> None:
     reason = ""
     assert (await _exchange(server, b"GET /readyz?synced HTTP/1.1\r\n\r\n"))[0] == 200
     await server.stop()
+
+
+async def test_only_the_connected_probe_asks_for_peers() -> None:
+    reasons = ["", "no storage node answers"]
+
+    async def isolation() -> str:
+        return reasons.pop()
+
+    server = StatusServer(process_registry(), lambda: True, isolation=isolation)
+    await server.start("127.0.0.1:0")
+    forms = (b"", b"?synced", b"?connected", b"?connected")
+    answers = [(await _exchange(server, b"GET /readyz%b HTTP/1.1\r\n\r\n" % form))[0] for form in forms]
+    assert answers == [200, 200, 503, 200]
+    await server.stop()
