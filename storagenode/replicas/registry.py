@@ -113,8 +113,9 @@ class Replicas:
             self._add(found.partition, found.replica, place, origin, MemoryStore())
             return
         store = self._open_store(found.partition, found.replica)
+        young = place is None or topology.partition(place.parent) is not None  # not listed yet, or its parent still is
         try:
-            restore_state(self._snapshots, self._stores, found, summary.first_position, store)
+            restore_state(self._snapshots, self._stores, found, summary.first_position, store, may_be_new_child=young)
         except BaseException:
             store.close()
             raise

@@ -95,12 +95,14 @@ class SnapshotCopier:
             await self._sync(hosted)
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is not None and _is_wasteful(hosted.store) and self._fits(hosted):
+                if snapshot is not None and is_wasteful(hosted.store) and self._fits(hosted):
                     await self._compact(hosted, snapshot)
             except SnapshotCorrupt as error:
                 _log.error("a snapshot that was just taken: %s", error)
                 await self._executor.run(partial(self._folder.remove, error.snapshot))
             except (OSError, StoreError) as error:
+                if hosted.dropped:  # which closed its store
+                    return True
                 _log.error("no snapshot of partition %d could be taken: %s", partition, error)
                 return False
             return True
@@ -256,7 +258,7 @@ def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:
     return len(chunk)
 
 
-def _is_wasteful(store: Store) -> bool:
+def is_wasteful(store: Store) -> bool:
     """Whether a store's file is over twice what it holds."""
     space = store.space()
     return space.file > 2 * space.live and space.file - space.live > COMPACT_BYTES

@@ -11,7 +11,7 @@ from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state
+from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.snapshots.trimming import (
     KEEP_FOR_ALL,
@@ -29,6 +29,8 @@ RETRY_SECONDS: Final = 30.0
 """Retry interval after a failed snapshot, such as on a full disk."""
 RETRY_WANTED_SECONDS: Final = 2.0
 """The retry interval if a follower is waiting for the snapshot."""
+COMPACT_SECONDS: Final = 10.0
+"""The pause between looks for stores that deletes have left mostly empty. Deletes add little to the log."""
 
 
 class SnapshotKeeper:
@@ -57,6 +59,8 @@ class SnapshotKeeper:
         self._not_before: dict[int, float] = {}
         self._seen_segment = 0
         self._asked_at = float("-inf")
+        self._compact_at = 0.0
+        self._weighed: dict[HostedReplica, int] = {}  # the applied position at the last look
 
     def want(self, hosted: HostedReplica) -> None:
         """Request a newer snapshot of this replica."""
@@ -82,7 +86,27 @@ class SnapshotKeeper:
             if not taken:
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
             self._trimmer.trim()
+        await self._compact_one()
         await self._copier.sync_one(self._replicas)
+
+    async def _compact_one(self) -> None:
+        """Take a snapshot of one store that is mostly empty, which replaces its file and its older snapshot."""
+        now = self._clock.boottime()
+        if now < self._compact_at:
+            return
+        self._weighed = {hosted: position for hosted, position in self._weighed.items() if not hosted.dropped}
+        for hosted in self._replicas:
+            position = hosted.partition.applied.position
+            if self._weighed.get(hosted) == position or not _may_compact(hosted):
+                continue
+            if not is_wasteful(hosted.store):
+                self._weighed[hosted] = position
+            elif self._not_before.get(hosted.partition_id, now) <= now:
+                await self._copier.take(hosted)
+                if _may_compact(hosted) and is_wasteful(hosted.store):
+                    self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
+                return
+        self._compact_at = now + COMPACT_SECONDS
 
     def _due(self) -> HostedReplica | None:
         now, log = self._clock.boottime(), self._log
@@ -122,3 +146,9 @@ class SnapshotKeeper:
                 hosted.perform(hosted.replica.sending.ask_installing())
             if hosted.replica.membership.has_log_only:
                 hosted.perform(hosted.replica.sending.tell_held(now))
+
+
+def _may_compact(hosted: HostedReplica) -> bool:
+    """A split and a repair write new files anyway."""
+    splits = hosted.partition.observers or hosted.partition.split is not None
+    return has_state(hosted) and not splits and not hosted.damage.reason

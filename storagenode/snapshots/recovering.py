@@ -41,7 +41,13 @@ def founding_membership(found: RecoveredReplica) -> Membership:
 
 
 def restore_state(
-    folder: SnapshotFolder, stores: Stores, found: RecoveredReplica, first_position: int, store: Store
+    folder: SnapshotFolder,
+    stores: Stores,
+    found: RecoveredReplica,
+    first_position: int,
+    store: Store,
+    *,
+    may_be_new_child: bool = False,
 ) -> None:
     """Restore a replica's store from a snapshot that reaches at least the start of its log. Blocks.
 
@@ -50,6 +56,7 @@ def restore_state(
     """
     applied = store.applied().position
     _require_log_reaches(found, applied)
+    never_had_state = may_be_new_child and not applied and not folder.all(found.partition, found.replica)
     usable = _usable(folder, found)
     lost = applied < first_position - 1
     if usable is not None and usable.position > applied and (lost or applied == 0):
@@ -62,7 +69,11 @@ def restore_state(
                 raise  # the snapshot is intact, and may be the only copy
             _log.error("the snapshot of partition %d is of no use: %s", found.partition, error)
             folder.remove(usable)
-    if store.applied().position < first_position - 1:
+    if store.applied().position >= first_position - 1:
+        return
+    if never_had_state:
+        _log.info("partition %d gets its first state from its parent or its leader", found.partition)
+    else:
         _log.error(
             "partition %d has lost its state, and its log begins at %d: it waits for a snapshot from its leader, "
             "or after a split for its parent",

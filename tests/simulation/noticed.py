@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
+from logging.handlers import BufferingHandler
 
 
 class _Noticing(logging.Handler):
@@ -29,3 +30,15 @@ def noticed_errors() -> Iterator[list[str]]:
     finally:
         root.handlers = before
         root.setLevel(level)
+
+
+@contextmanager
+def logged_errors() -> Iterator[list[logging.LogRecord]]:
+    """Collect every error that Trizone logs, also those without a traceback."""
+    handler, logger = BufferingHandler(capacity=1 << 30), logging.getLogger("trizone")
+    handler.setLevel(logging.ERROR)
+    logger.addHandler(handler)
+    try:
+        yield handler.buffer
+    finally:
+        logger.removeHandler(handler)

@@ -10,14 +10,13 @@ from msgspec.structs import replace
 
 from tests.simulation.checkers.replicas import describe, replicas_of, topology_of
 from tests.simulation.cluster import CLUSTER_ID
+from tests.simulation.noticed import logged_errors
 from tests.simulation.snapshot_cluster import TABLE, contents, run
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL, sum_of
-
-LOST_STATE = ("has lost its state",)
 
 
 def active(made):
@@ -116,7 +115,9 @@ def test_all_nodes_crash(step, power_lost):
             node.start()
         await finished(made, parent)
 
-    run(2, story, expected_errors=LOST_STATE)
+    with logged_errors() as errors:
+        run(2, story)
+    assert errors == []
 
 
 @pytest.mark.parametrize("log_trimmed", [False, True])
@@ -241,7 +242,7 @@ def test_children_serve_without_auto_admin():
         admin.start()
         await finished(made, parent)
 
-    run(7, story, expected_errors=LOST_STATE)
+    run(7, story)
 
 
 def test_children_that_auto_admin_never_listed_go_with_their_table(monkeypatch):
