@@ -2,14 +2,17 @@
 
 Regions compare checksums of hash ranges and subdivide those that differ. For the smallest ranges they exchange rows,
 and each keeps the winners. A differing range is first rechecked after a pause, because changes in flight also cause
-differences.
+differences. Under steady writes some remain, so only a repair of a write that replication had delivered is an error.
 """
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -23,7 +26,7 @@ from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.apply import ApplyCaller, NotInRegionError, mend, named_table
-from trizone.replicator.peers import PeerError, PeerRegions
+from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
 
 FIRST_RANGES: Final = 16
 CUT: Final = 16
@@ -31,8 +34,13 @@ CUT: Final = 16
 SMALL_ITEMS: Final = 200
 """A range with at most this many items is repaired as a whole."""
 AGAIN_SECONDS: Final = 1.0
+SLOWER_PEER: Final = 4
+"""The other region may take this many times as long for its checksums, on top of the usual timeout."""
+_ALL_STAMPS: Final = 1 << 64
 _HASHES: Final = 1 << 8 * HASH_SIZE
 _MODULUS: Final = 1 << 128
+
+_Rows = Sequence[storage_pb2.RegionalRow]
 
 _log = logging.getLogger(__name__)
 
@@ -66,6 +74,22 @@ class RangeSum:
     items: int
 
 
+@dataclass(slots=True)
+class _Repair:
+    """Counts the items that a region lacked although their stamp is not above `delivered`."""
+
+    delivered: int = _ALL_STAMPS
+    diverged: int = 0
+
+    async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
+        """Write the rows, and return how many won."""
+        old = [row for row in rows if row.stamp <= self.delivered]
+        new = [row for row in rows if row.stamp > self.delivered]
+        won = await write(old) if old else 0
+        self.diverged += won
+        return won + (await write(new) if new else 0)
+
+
 class Comparer:
     """Compares this region's tables with others', and answers those that compare theirs with this one's."""
 
@@ -76,7 +100,10 @@ class Comparer:
         requests: ApplyCaller,
         peers: PeerRegions,
         sleep: Callable[[float], Awaitable[None]],
+        delivered: Callable[[Table], Awaitable[int]],
     ) -> None:
+        """`delivered` is `Horizon.delivered`."""
+        self._delivered = delivered
         self._region = region
         self._topology = topology
         self._requests = requests
@@ -118,11 +145,12 @@ class Comparer:
         name = regions_pb2.TableName(
             region=self._region, to_region=region, table=table.name, since=theirs.since, life=own.since
         )
+        repair = _Repair()
         try:
-            await self._compare(table, name, result)
+            await self._compare(table, name, result, repair)
         except (PeerError, NotInRegionError, ApiError) as error:
             result.error = str(error)
-        if result.differing:
+        if repair.diverged:
             _log.error(
                 "table %s differed from region %s's in %d ranges: %d items mended here, %d there",
                 table.name,
@@ -131,9 +159,13 @@ class Comparer:
                 result.mended_here,
                 result.mended_there,
             )
+        elif result.differing:
+            _log.debug("table %s differed from region %s's only by writes in flight", table.name, region)
         return result
 
-    async def _compare(self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison) -> None:
+    async def _compare(
+        self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison, repair: _Repair
+    ) -> None:
         waiting = await self._differing(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
         small: list[HashRange] = []
         while waiting:
@@ -146,9 +178,12 @@ class Comparer:
         if not small:
             return
         await self._sleep(AGAIN_SECONDS)
-        for range_, _ in await self._differing(table, name, small, result):
+        if differing := await self._differing(table, name, small, result):
+            with contextlib.suppress(ApiError, PeerError):  # then every repair counts
+                repair.delivered = await self._delivered(table)
+        for range_, _ in differing:
             result.differing += 1
-            await self._mend(table, name, range_, result)
+            await self._mend(table, name, range_, result, repair)
 
     async def _differing(
         self,
@@ -162,12 +197,14 @@ class Comparer:
         """The ranges that differ, each with the larger number of items in it."""
         wire = [range_.to_wire() for range_ in ranges]
         request = regions_pb2.DigestRequest(table=name, ranges=wire)
-        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply)
+        now = asyncio.get_running_loop().time
+        began, own = now(), [await self._sum_here(table, each) for each in wire]
+        seconds = CALL_SECONDS + SLOWER_PEER * (now() - began)
+        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, seconds)
         if reply.error or len(reply.sums) != len(ranges):
             raise PeerError(reply.error or f"Region {name.to_region} left ranges out")
         found = []
-        for range_, each, sum_, items in zip(ranges, wire, reply.sums, reply.items, strict=True):
-            here = await self._sum_here(table, each)
+        for range_, here, sum_, items in zip(ranges, own, reply.sums, reply.items, strict=True):
             result.ranges += 1
             if count:
                 result.items_here += here.items
@@ -193,7 +230,12 @@ class Comparer:
     # --- repair ---
 
     async def _mend(
-        self, table: Table, name: regions_pb2.TableName, range_: HashRange, result: regions_pb2.Comparison
+        self,
+        table: Table,
+        name: regions_pb2.TableName,
+        range_: HashRange,
+        result: regions_pb2.Comparison,
+        repair: _Repair,
     ) -> None:
         """Exchange the range's rows in both directions, deletes first."""
         wire = range_.to_wire()
@@ -204,25 +246,23 @@ class Comparer:
                 theirs = await self._peers.call(name.to_region, "Rows", request, regions_pb2.RowsReply)
                 if theirs.error:
                     raise PeerError(theirs.error)
-                if theirs.rows:
-                    mended = await mend(self._requests, self._topology(), table, theirs.rows, theirs.read_ms)
-                    result.mended_here += mended.won
+                result.mended_here += await repair.mend(theirs.rows, partial(self._mend_here, table, theirs.read_ms))
                 after, more = theirs.after, bool(theirs.after)
             after, more = b"", True
             while more:
                 mine = await self._rows_here(table, wire, after, tombstones=tombstones)
-                if mine.rows:
-                    await self._mend_there(name, mine, result)
+                result.mended_there += await repair.mend(mine.rows, partial(self._mend_there, name, mine.read_ms))
                 after, more = mine.after, bool(mine.after)
 
-    async def _mend_there(
-        self, name: regions_pb2.TableName, rows: regions_pb2.RowsReply, result: regions_pb2.Comparison
-    ) -> None:
-        request = regions_pb2.MendRequest(table=name, rows=rows.rows, read_ms=rows.read_ms)
+    async def _mend_here(self, table: Table, read_ms: int, rows: _Rows) -> int:
+        return (await mend(self._requests, self._topology(), table, rows, read_ms)).won
+
+    async def _mend_there(self, name: regions_pb2.TableName, read_ms: int, rows: _Rows) -> int:
+        request = regions_pb2.MendRequest(table=name, rows=rows, read_ms=read_ms)
         reply = await self._peers.call(name.to_region, "Mend", request, regions_pb2.MendReply)
         if reply.error:
             raise PeerError(reply.error)
-        result.mended_there += reply.won
+        return reply.won
 
     async def _rows_here(
         self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool

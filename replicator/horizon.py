@@ -10,6 +10,7 @@ once the table has compared equal with all other regions, or no other region is 
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
@@ -27,6 +28,8 @@ from trizone.replicator.peers import PeerError, PeerRegions
 
 ROUND_SECONDS_MAX: Final = 30.0
 ROUNDS_PER_DELAY: Final = 10
+SETTLE_SECONDS: Final = 1.0
+"""Enough for a partition to apply an entry and to record what a region has confirmed."""
 SLICES_MAX: Final = 1_000
 """Maximum delete requests per partition and round. The next round continues from there."""
 
@@ -107,22 +110,31 @@ class Horizon:
     async def _round(self, table: Table) -> None:
         now = self._clock.boottime()
         settle_ms = int((self._clock.wall() - self._delay / 2) * 1000)
-        settled, tombstones = await self._settled_here(table, 0)
+        _, tombstones = await self._settled_here(table, 0)
         if not tombstones:
             return
-        settled, _ = await self._settled_here(table, settle_ms)
-        stamps = list(settled.values())
-        for replica in readers_of(table):
-            stamps += await self._settled_there(table, replica.region, settle_ms)
-        if not readers_of(table):
-            stamps = [settle_ms << 16]  # nobody is left who could send anything
+        everywhere = await self._settled_everywhere(table, settle_ms)
         found = self._found.setdefault(table.id, deque())
-        found.append((now, min(stamps, default=0)))
+        found.append((now, everywhere))
         stamp = 0
         while found and now - found[0][0] >= self._delay:
             stamp = max(stamp, found.popleft()[1])
         if stamp:
             await self._let_go(table, stamp, orphans=not readers_of(table) or self._equal(table))
+
+    async def delivered(self, table: Table) -> int:
+        """A recent stamp up to which replication has delivered every write everywhere. Raises ApiError, PeerError."""
+        settle_ms = int(self._clock.wall() * 1000)
+        await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
+        await asyncio.sleep(SETTLE_SECONDS)
+        return await self._settled_everywhere(table, settle_ms)
+
+    async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
+        settled, _ = await self._settled_here(table, settle_ms)
+        stamps = list(settled.values())
+        for replica in readers_of(table):
+            stamps += await self._settled_there(table, replica.region, settle_ms)
+        return min(stamps, default=0) if readers_of(table) else settle_ms << 16  # nobody is left who could send
 
     async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
         """The stamp up to which each other region has this region's writes, and whether there are tombstones."""

@@ -60,7 +60,9 @@ class Replicator:
         self._server: Server | None = None
         self._compared: dict[tuple[int, str], tuple[float, int, bool]] = {}
         self._applier = RegionApplier(self.region, self.catalog, self.requests)
-        self._comparer = Comparer(self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep)
+        self._comparer = Comparer(
+            self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
+        )
         self.membership = RegionMembership(
             self.region,
             self.catalog,
@@ -180,6 +182,9 @@ class Replicator:
             self._compared[table.id, replica.region] = (self.clock.boottime(), newest, False)
             return False
         return self.region < replica.region and self.clock.boottime() - at >= self.settings.scrub_interval
+
+    async def _delivered(self, table: Table) -> int:
+        return await self.horizon.delivered(table)
 
     async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
         newest = _newest(table)

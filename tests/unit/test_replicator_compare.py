@@ -100,11 +100,11 @@ class OneOther:
     """The way from one region to another."""
 
     def __init__(self, to: Region) -> None:
-        self.comparer = Comparer(to.name, lambda: to.topology, to, cast(PeerRegions, None), nothing)
+        self.comparer = Comparer(to.name, lambda: to.topology, to, cast(PeerRegions, None), nothing, all_delivered)
         self.applier = RegionApplier(to.name, to, to)
         self.digests = 0
 
-    async def call(self, _region: str, method: str, request: Any, _kind: type[Message]) -> Message:
+    async def call(self, _region: str, method: str, request: Any, _kind: type[Message], _seconds: float = 0) -> Message:
         match method:
             case "Digest":
                 self.digests += len(request.ranges)
@@ -119,10 +119,14 @@ async def nothing(_seconds: float) -> None:
     """Time passes."""
 
 
+async def all_delivered(_table) -> int:
+    return 1 << 63
+
+
 async def compare(here: Region, there: Region) -> tuple[regions_pb2.Comparison, int]:
     """One comparison, and how many ranges were asked about."""
     way = OneOther(there)
-    comparer = Comparer(here.name, lambda: here.topology, here, cast(PeerRegions, way), nothing)
+    comparer = Comparer(here.name, lambda: here.topology, here, cast(PeerRegions, way), nothing, all_delivered)
     result = await comparer.compare(here.table, there.name)
     assert not result.error
     return result, way.digests
@@ -165,6 +169,13 @@ async def test_what_differs_is_found_and_mended_both_ways(partitions: tuple[int,
 
 async def test_a_region_that_is_no_replica_is_not_compared() -> None:
     east = Region(EAST, 1)
-    comparer = Comparer(EAST, lambda: east.topology, east, cast(PeerRegions, None), nothing)
+    comparer = Comparer(EAST, lambda: east.topology, east, cast(PeerRegions, None), nothing, all_delivered)
     result = await comparer.compare(east.table, "mars-1")
     assert result.error == "Region mars-1 has no replica of the table"
+
+
+async def test_a_write_that_replication_should_have_delivered_is_logged_as_an_error(caplog) -> None:
+    east, west = Region(EAST, 1), Region(WEST, 1)
+    east.put("lost")
+    await compare(east, west)
+    assert [record.levelname for record in caplog.records if "differed" in record.message] == ["ERROR"]
