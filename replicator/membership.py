@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import (
@@ -68,6 +69,7 @@ class RegionMembership:
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
+        self._time = RunningTime(clock, FORGET_SECONDS / 2)
         self._items = items
         self._filled = filled
         self._cut_off = cut_off
@@ -275,7 +277,7 @@ class RegionMembership:
 
     def _waited(self, table: Table, entry: RegionReplica, seconds: float) -> bool:
         """Whether this process has seen the entry unchanged for the given time."""
-        now = self._clock.boottime()
+        now = self._time.now()
         return now - self._since.setdefault((table.name, entry.region, entry.since), now) >= seconds
 
     async def _set_state(self, table: Table, entry: RegionReplica, state: str) -> None:

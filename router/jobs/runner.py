@@ -1,7 +1,7 @@
 """Claims jobs from the catalog and runs them.
 
 A router claims a job by compare-and-set and then saves it every second. It stops working when a save fails. Other
-routers take over a job whose record has not changed for `TAKEOVER_S` on their own clocks.
+routers take over a job whose record has not changed for `TAKEOVER_S` on their own clocks, without their stalls.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStoreError, StoreUnavailableError
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.tasks import Tasks, start, stop, unwrap
 from trizone.dynamo.errors import ApiError
 from trizone.router.jobs.run import SAVE_TIMEOUT_S, ClaimLostError, JobContext, JobFailedError, JobRun, Worker
@@ -43,6 +44,7 @@ class JobRunner:
         self._workers = workers
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._runs: dict[str, JobRun] = {}
+        self._time = RunningTime(context.clock, 2 * HEARTBEAT_S)
         self._seen: dict[str, tuple[Job, float]] = {}
         self._supervised = Tasks()
 
@@ -73,7 +75,7 @@ class JobRunner:
             await catalog.wait_for(epoch, version + 1, HEARTBEAT_S if self._seen else 60.0)
 
     def _claim_free_jobs(self) -> None:
-        now, before = self._context.clock.boottime(), self._seen
+        now, before = self._time.now(), self._seen
         self._seen = {
             job_id: before[job_id] if job_id in before and before[job_id][0] == job else (job, now)
             for job_id, job in JOBS.all(self._context.catalog.topology.records).items()

@@ -57,13 +57,14 @@ class RegionFeed(Feed):
     def poll(self, request: storage_pb2.ReadChanges, responder: Responder) -> None:
         """Accept a replicator's request. The loop's next step answers it or lets it wait."""
         now = self._clock.boottime()
+        # A slow replicator that has lost its turn still knows what the region has.
+        if self._confirmed < request.confirmed <= self.hosted.partition.applied.position:
+            self._confirmed = request.confirmed
         if self._replicator not in (0, request.reader) and self._held_until > now:
             # Standby replicators need `filled` too: a backfill is complete only when all partitions have finished.
             responder.changes(storage_pb2.ChangesReply(busy=True, next=request.after, filled=self.filled))
             return
         self._replicator, self._held_until = request.reader, now + HOLD_SECONDS
-        if self._confirmed < request.confirmed <= self.hosted.partition.applied.position:
-            self._confirmed = request.confirmed
         self._answer()
         nothing = reads.Slice([], max(request.after, self.reader.position), False)
         self._poll = _LongPoll(responder, min(request.wait_ms, WAIT_MS_MAX), request.expect_active, nothing)

@@ -11,6 +11,7 @@ from typing import Final
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -55,6 +56,7 @@ class SnapshotSource:
         executor: BlockingExecutor,
     ) -> None:
         self._clock = clock
+        self._time = RunningTime(clock, IDLE_FULL_SECONDS / 2)
         self._replicas = replicas
         self._copier = copier
         self._trimmer = trimmer
@@ -97,7 +99,7 @@ class SnapshotSource:
             if sending is None:
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
-        sending.asked_at = self._clock.boottime()
+        sending.asked_at = self._time.now()
         if sending.asked_at < self._paced_until.get(request.from_node, sending.asked_at):
             return _Reply(state=_Reply.PACED)
         restarted = sending.manifest != request.manifest
@@ -127,13 +129,13 @@ class SnapshotSource:
             _log.error("a snapshot cannot be opened for a follower: %s", error)
             return None
         self._close(hosted.partition_id)
-        sending = _Sending(reader, encode_manifest(newest.manifest), self._clock.boottime())
+        sending = _Sending(reader, encode_manifest(newest.manifest), self._time.now())
         self._sending[hosted.partition_id] = sending
         self._trimmer.pin(hosted.partition_id, newest.position)
         return sending
 
     def _close_idle(self) -> None:
-        now = self._clock.boottime()
+        now = self._time.now()
         patience = IDLE_FULL_SECONDS if self._trimmer.hurries() else IDLE_SECONDS
         for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > patience]:
             self._close(partition)

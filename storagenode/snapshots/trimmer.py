@@ -117,7 +117,8 @@ class LogTrimmer:
         return max(self._logged_held.get(hosted.partition_id, 0), self._log.snapshot_position(hosted.partition_id))
 
     def _is_live(self, node: int) -> bool:
-        return self._clock.boottime() - self._peers.last_heard(node) < LIVE_SECONDS
+        now = self._clock.boottime()
+        return now - self._peers.last_heard(node) < LIVE_SECONDS + self._peers.lateness.stalled(now)
 
     def _trimmed(self, first_positions: dict[int, int]) -> None:
         for partition, first in first_positions.items():

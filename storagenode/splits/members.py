@@ -54,7 +54,8 @@ class MemberCalls:
 
     async def _call(self, request: SplitRequest) -> SplitReply:
         link = self._peers.link(request.to_node)
-        if link is None or self._clock.boottime() - link.beats.last_answer_at > CALL_SECONDS:
+        now = self._clock.boottime()
+        if link is None or now - link.beats.last_answer_at > CALL_SECONDS + self._peers.lateness.stalled(now):
             return SplitReply(state=SplitReply.ABSENT)
         try:
             answer = await self._transport.call(link.address, METHOD, request.SerializeToString(), CALL_SECONDS)

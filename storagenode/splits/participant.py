@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.running_time import RunningTime
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace
@@ -45,8 +46,8 @@ class Participant:
         self._children = children
         self._release = release
         self._space = space
-        self._clock = clock
-        self._asked_at = clock.boottime()
+        self._time = RunningTime(clock, RETRY_SECONDS)
+        self._asked_at = self._time.now()
         self._copy: LiveCopy | None = None
         self._ready: SplitPlan | None = None
         self._failure = ""
@@ -54,7 +55,7 @@ class Participant:
 
     def prepare(self, plan: SplitPlan) -> None:
         """Start copying for this plan, or keep its copies."""
-        self._asked_at = self._clock.boottime()
+        self._asked_at = self._time.now()
         if plan != self.plan:
             self.plan = plan
             self.wake()
@@ -141,7 +142,7 @@ class Participant:
     def _current_plan(self) -> SplitPlan | None:
         if (seal := self.hosted.partition.lineage.seal) is not None:
             self.plan = plan_of(seal, self.hosted.replica.replica)
-        elif self._clock.boottime() - self._asked_at > ABANDONED_SECONDS or self._space.short:
+        elif self._time.now() - self._asked_at > ABANDONED_SECONDS or self._space.short:
             self.plan = None
         return self.plan
 

@@ -179,6 +179,36 @@ def test_a_resumed_bulk_put_does_not_undo_later_writes():
     run(story)
 
 
+def test_a_router_does_not_take_a_job_over_because_of_its_own_stall():
+    async def story(world):
+        world.bucket.delay_s = 2
+        await world.call("ImportTable", **IMPORT)
+        owner = await world.owner()
+        await asyncio.sleep(0.3)
+        for router in world.cluster.routers:
+            router.process.stop()
+        await asyncio.sleep(TAKEOVER_S + 1)
+        for router in sorted(world.cluster.routers, key=lambda each: each is owner):
+            router.process.resume()
+            await asyncio.sleep(0.5)
+        assert await world.owner() is owner
+
+    run(story)
+
+
+def test_an_import_that_auto_admin_did_not_answer_never_starts():
+    async def story(world):
+        admin = world.cluster.auto_admin
+        admin.process.stop()
+        assert await world.client.call("ImportTable", IMPORT) is None
+        await asyncio.sleep(20)
+        admin.process.resume()
+        await asyncio.sleep(5)
+        assert not JOBS.all(admin.service.topology.records)
+
+    run(story)
+
+
 def test_a_router_that_stops_hands_its_job_over_at_once():
     async def story(world):
         started = await world.call("ImportTable", **IMPORT)

@@ -156,6 +156,17 @@ def test_of_two_that_read_one_is_told_to_stand_by_until_the_other_falls_silent(w
     assert world.read(reader=1).given[0].busy
 
 
+def test_a_slow_replicator_that_lost_its_turn_still_confirms_what_it_sent(world: World) -> None:
+    world.write()
+    (changes,) = world.read(reader=1).given
+    world.pass_time(HOLD_SECONDS + 0.1)
+    assert world.read(reader=2).given[0].rows
+    assert world.read(reader=1, after=changes.next, confirmed=changes.next).given[0].busy
+    world.pass_time(CHECKPOINT_SECONDS + 0.01)
+    world.read(reader=2, wait_ms=0)
+    assert world.cursor == changes.next
+
+
 def test_who_stands_by_is_told_when_the_region_is_filled() -> None:
     leader = Leader(table=msgspec.structs.replace(made_global(TABLE_ALONE, EAST, 1), id=7))
     leader.put(item("a", 1))
