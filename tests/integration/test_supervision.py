@@ -6,11 +6,14 @@ import asyncio
 import pkgutil
 from collections import defaultdict
 from collections.abc import Callable
+from itertools import chain, repeat
+from unittest.mock import Mock
 
 import boto3
 import pytest
 
-from trizone import services
+from tests.integration.test_transfers import ended, items, new_table
+from trizone import Cluster, services
 from trizone.cluster import tasks
 from trizone.cluster.memory_transport import MemoryNetwork
 from trizone.services import Services
@@ -75,6 +78,20 @@ class Loops:
         await until(lambda: not self._doomed and len(self.running[name]) >= count)
 
 
+def fail_once(monkeypatch: pytest.MonkeyPatch, name: str) -> list[tuple]:
+    """Make the first call of a coroutine function raise. Returns the list of its calls."""
+    calls, work = [], pkgutil.resolve_name(f"trizone.{name}")
+
+    async def run(*arguments):
+        calls.append(arguments)
+        if len(calls) == 1:
+            raise BugError(name)
+        return await work(*arguments)
+
+    monkeypatch.setattr(f"trizone.{name}", run)
+    return calls
+
+
 async def until(condition: Callable[[], object]) -> None:
     async with asyncio.timeout(20):
         while not condition():  # noqa: ASYNC110
@@ -125,17 +142,45 @@ async def test_restarting_loops_are_counted_and_run_again(tmp_path, monkeypatch)
     ],
 )
 async def test_a_replicators_round_runs_again(tmp_path, monkeypatch, name, label):
-    calls, restarts = [], tasks.RESTARTS[label]
-
-    async def fails_once(_) -> None:
-        calls.append(name)
-        if len(calls) == 1:
-            raise BugError
-
-    monkeypatch.setattr(f"trizone.{name}", fails_once)
+    calls, restarts = fail_once(monkeypatch, name), tasks.RESTARTS[label]
     async with Services("us-east-1", tmp_path, MemoryNetwork(), {"peers": ("eu-west-1=elsewhere:7000",)}):
         await until(lambda: len(calls) > 1)
     assert tasks.RESTARTS[label] == restarts + 1
+
+
+def test_a_job_a_link_and_a_tables_archiver_finish_their_work(tmp_path, monkeypatch):
+    loops = {
+        "job": "router.jobs.runner.JobRunner._own",
+        "region_link": "replicator.link.Link.run",
+        "table_archiver": "autoadmin.archive.table_archiver.TableArchiver.run",
+    }
+    before = tasks.RESTARTS.copy()
+    for name in loops.values():
+        fail_once(monkeypatch, name)
+    (tmp_path / "buckets/mine").mkdir(parents=True)
+    with Cluster(settings={"archive": tmp_path.as_uri()}, other_regions=["eu-west-1"]) as cluster:
+        home, away = (cluster.client(region=region) for region in cluster.regions)
+        arn = new_table(home, 1)
+        table = arn.rpartition("/")[2]
+        assert ended(home, home.export_table_to_point_in_time(TableArn=arn, S3Bucket="mine"))["ItemCount"] == 1
+        backup = home.create_backup(TableName=table, BackupName="first")["BackupDetails"]["BackupArn"]
+        asyncio.run(until(lambda: "AVAILABLE" in str(home.describe_backup(BackupArn=backup))))
+        stream = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+        home.update_table(TableName=table, StreamSpecification=stream)
+        home.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": "eu-west-1"}}])
+        away.get_waiter("table_exists").wait(TableName=table, WaiterConfig={"Delay": 0.05, "MaxAttempts": 400})
+        asyncio.run(until(lambda: items(away, table)))
+    assert tasks.RESTARTS - before == dict.fromkeys(loops, 1)
+
+
+async def test_a_router_keeps_looking_for_a_new_certificate(tmp_path, monkeypatch):
+    https, restarts = Mock(), tasks.RESTARTS["https_certificate"]
+    https.refresh.side_effect = chain([BugError], repeat(None))
+    monkeypatch.setattr("trizone.router.service.HttpsContext", lambda *_: https)
+    monkeypatch.setattr("trizone.router.service.REFRESH_SECONDS", 0.01)
+    async with Services("us-east-1", tmp_path, router_settings={"https_certificate": "any", "https_key": "any"}):
+        await until(lambda: https.refresh.call_count > 1)
+    assert tasks.RESTARTS["https_certificate"] == restarts + 1
 
 
 async def test_each_loop_of_auto_admin_is_essential(tmp_path, monkeypatch, caplog):

@@ -19,6 +19,7 @@ from trizone.cluster import grpc_transport
 from trizone.cluster.access import CALLERS, ROLES, SERVERS, internal_name, may_call, server_role
 from trizone.cluster.grpc_security import Security
 from trizone.cluster.grpc_transport import GrpcTransport
+from trizone.cluster.tasks import RESTARTS
 from trizone.cluster.tls import TlsError, TlsFiles
 from trizone.cluster.transport import Handlers, Server, Stream, TransportError
 
@@ -225,6 +226,26 @@ async def test_garbage_leaves_the_server_well(authority: Authority, transports: 
 async def _serving(transport: GrpcTransport, transports: list[GrpcTransport]) -> Server:
     transports.append(transport)
     return await transport.serve("127.0.0.1:0", HANDLERS)
+
+
+async def test_the_search_for_new_files_outlives_an_error(
+    authority: Authority, transports: list[GrpcTransport], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    runs: asyncio.Queue[None] = asyncio.Queue()
+
+    async def fail(_: GrpcTransport) -> None:
+        runs.put_nowait(None)
+        raise ValueError("a defect")
+
+    monkeypatch.setattr(GrpcTransport, "_reload", fail)
+    node, router = (
+        GrpcTransport(Security("", authority.credentials(authority.files(role), role)))
+        for role in ("storagenode", "router")
+    )
+    transports.append(router)
+    (await router.open_stream((await _serving(node, transports)).address, "Storage/Requests")).close()
+    await asyncio.wait_for(asyncio.gather(runs.get(), runs.get()), 10)
+    assert RESTARTS["peer_certificates"] >= 2
 
 
 async def test_new_files_are_used_without_a_restart(
