@@ -27,8 +27,9 @@ from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.autoadmin.planner import initial_partitions, place_tables
 from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room
+from trizone.autoadmin.record_changes import with_swapped_record
 from trizone.cluster.clock import Clock
-from trizone.cluster.convert import table_to_wire
+from trizone.cluster.convert import record_from_wire, table_to_wire
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.cluster.topology import CatalogTable, Topology
 from trizone.cluster.wire import admin_pb2
@@ -107,7 +108,9 @@ class Tables:
                 return None  # this same call created it under the previous leader
             check_new_table(catalog.topology, wanted)
             placements, *of_indexes = self._place(catalog, wanted, wanted.global_indexes, with_table=True)
-            return with_new_table(catalog, wanted, placements, of_indexes)
+            change = with_new_table(catalog, wanted, placements, of_indexes)
+            has_record = request.HasField("record")
+            return with_swapped_record(catalog, record_from_wire(request.record), change) if has_record else change
 
         topology = await self._grow(make)
         made = topology.internal_table(wanted.internal) if wanted.internal else topology.table_named(wanted.name)
@@ -182,6 +185,7 @@ class Tables:
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)
+        await self._archive.await_system_backup(gone[0].id)
         last = msgspec.structs.replace(gone[0], status="DELETING")
         return self._reply(CatalogTable(last, topology.version), topology)
 

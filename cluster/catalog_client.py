@@ -15,10 +15,10 @@ from msgspec import MsgspecError
 
 from trizone.cluster.admin_client import AdminClient, NoLeaderError, Updates, raise_for_error
 from trizone.cluster.archive.client import ArchiveClient
-from trizone.cluster.convert import table_from_wire, update_from_wire
+from trizone.cluster.convert import record_to_wire, table_from_wire, update_from_wire
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.record_client import RecordClient
-from trizone.cluster.records import RecordKind, Value
+from trizone.cluster.records import CatalogRecord, RecordKind, Value
 from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology, UpdateRefused
 from trizone.cluster.transport import Stream, Transport, TransportError
@@ -134,14 +134,15 @@ class CatalogClient:
 
     # --- changing tables ---
 
-    async def create_table(self, table: Table) -> Table:
+    async def create_table(self, table: Table, record: CatalogRecord | None = None) -> Table:
         """Create `table`, whose id auto-admin assigns. Returns the catalog's version once this process sees it.
 
-        Raises ApiError: auto-admin's, or `ServiceUnavailable` when none answers.
+        A new `record` is stored in the same change, except by release 288832b. Raises ApiError: auto-admin's, or
+        `ServiceUnavailable` when none answers.
         """
-        reply = await self._submit(
-            "Admin/CreateTable", admin_pb2.TableRequest(name=table.name, definition=encode_table(table))
-        )
+        wire = None if record is None else record_to_wire(record)
+        request = admin_pb2.TableRequest(name=table.name, definition=encode_table(table), record=wire)
+        reply = await self._submit("Admin/CreateTable", request)
         return table_from_wire(reply.table).table
 
     async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:

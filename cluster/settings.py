@@ -22,12 +22,14 @@ REGION_HOST_PORT = r"^[^\s=]+=[^\s:]+:[0-9]{1,5}$"
 ORIGIN = r"^(\*|https?://[^/\s]+)$"
 ACCOUNT = r"^[0-9]{12}\Z"
 ARCHIVE = r"^(file:///[^\x00]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)?\Z"
+REGION_ARCHIVE = r"^[^\s=]+=(file:///[^\x00-\x1f]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)\Z"
 ENDPOINT = r"^(https?://[a-zA-Z0-9_.:\[\]-]+(/[a-zA-Z0-9_./-]*)?)?\Z"
 WORD = r"^[!-~]*\Z"
 DEFAULT_ACCOUNT_ID = "000000000000"
 FORMS = {
     ACCOUNT: "twelve digits",
     ARCHIVE: "file:///folder or s3://bucket/prefix",
+    REGION_ARCHIVE: "region=file:///folder or region=s3://bucket/prefix",
     ENDPOINT: "http(s)://host:port",
     WORD: "ASCII without spaces",
     HOST_PORT: "host:port",
@@ -298,6 +300,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """The regions that global tables may have replicas in, this one included. Empty: there are no global tables."""
     replicators: tuple[Address, ...] = ()
     """Addresses of this region's replicators. Only `trizone regions status` with this router's endpoint needs them."""
+    region_archives: tuple[Annotated[str, Meta(pattern=REGION_ARCHIVE)], ...] = ()
+    """The archives of other regions, each as region=URL, for restores from them. A shared archive needs no entry."""
 
 
 class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -380,7 +384,10 @@ def _check_s3(settings: Settings) -> None:
         raise SettingsError(f"archive has a control character: {settings.archive!r}.")
     if settings.s3_endpoint and not _has_host_and_port(settings.s3_endpoint):
         raise SettingsError(f"s3_endpoint has a wrong host or port: {settings.s3_endpoint}.")
-    if settings.archive.startswith("s3:") and not settings.s3_endpoint:
+    others = [each.partition("=")[2] for each in getattr(settings, "region_archives", ())]
+    if any("\0" in unquote(url) for url in others):
+        raise SettingsError("region_archives has a control character.")
+    if any(url.startswith("s3:") for url in (settings.archive, *others)) and not settings.s3_endpoint:
         raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
     if bool(settings.s3_access_key_id) != bool(settings.s3_secret_access_key):
         raise SettingsError("s3_access_key_id and s3_secret_access_key go together, and one of them is missing.")

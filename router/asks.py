@@ -382,7 +382,10 @@ def _on_restore(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[A
         yield AccessRequest(f"dynamodb:{operation}", body["BackupArn"])
     else:
         for name in filter(None, (body.get("SourceTableArn"), body.get("SourceTableName"))):
-            yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name))
+            if name.startswith("arn:") and name.split(":")[3:4] != arns.table(name).split(":")[3:4]:  # another region's
+                yield AccessRequest(f"dynamodb:{operation}", f"{name.partition(':table/')[0]}:table/{table_name(name)}")
+            else:
+                yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name))
     target = body["TargetTableName"]
     for action in ("Scan", "Query", "GetItem", "PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem"):
         yield AccessRequest(f"dynamodb:{action}", arns.table(target), target, exists=False)

@@ -384,7 +384,8 @@ class StorageNode:
             settings, clock, self.log, self.flusher, space, replicas, self.peers, self.hand_overs, self.report_soon
         )
         busy = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
-        archive = ArchiveFeeds(self.followers.loop, clock, self.settings, self.space, self.peers.short_nodes)
+        short_nodes = self.peers.short_nodes
+        archive = ArchiveFeeds(self.followers.loop, clock, settings, space, short_nodes, lambda: self.requests)
         reads = ReadHandler(clock, tasks, busy, self.followers.regions, self.propagation, archive)
         writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get)
         dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks)

@@ -38,6 +38,7 @@ EXAMPLES: dict[str, object] = {
     "tls_key": "certs/node-1-key.pem",
     "tls_authorities": "certs/ca.pem",
     "archive": "file:///mnt/archive",
+    "region_archives": ["eu-west-1=file:///mnt/archive-eu"],
     "s3_endpoint": "http://s3.internal:8333",
     "s3_access_key_id": "trizone",
     "s3_secret_access_key": "use-the-key-secret",

@@ -169,6 +169,11 @@ def compose(
                 credentials_file=access.credentials_file,
                 regions=() if regions is None else regions.names,
                 replicators=() if regions is None else (regions.listen,),
+                region_archives=tuple(
+                    f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"
+                    for other in (regions.names if regions else ())
+                    if other != cluster.region
+                ),
             ),
         )
         for name in router_names(routers)

@@ -58,6 +58,8 @@ def _show_archive(status: Status) -> None:
     if (archive := status.archive) is not None:
         lag = f", follows {counted(archive.tables, 'table')}, {archive.lag_seconds} s behind" if archive.tables else ""
         print(f"\narchive {printable(archive.location) or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}")
+        if archive.forked_from:
+            print(printable(f"  history {archive.history}, forked from {archive.forked_from}"))
         for problem in archive.problems:
             print(f"  {printable(problem)}")
 

@@ -98,6 +98,9 @@ class ArchiveStatus:
     tables: int
     lag_seconds: float
     problems: tuple[str, ...]
+    history: str = ""
+    """The name of its folder in `clusters/`."""
+    forked_from: str = ""
 
 
 @dataclass(frozen=True)
@@ -172,7 +175,8 @@ def _with_loads(
 def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatus]:
     for each in (member.archive for member in members):
         if each.size or each.tables or each.problems:
-            yield ArchiveStatus(each.location, each.size, each.tables, round(each.lag_seconds, 1), tuple(each.problems))
+            lag, problems = round(each.lag_seconds, 1), tuple(each.problems)
+            yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
 
 
 def _processes(

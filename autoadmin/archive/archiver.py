@@ -10,20 +10,28 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.archive.claim import FolderClaim, take_claim
-from trizone.autoadmin.archive.table_archiver import ArchiverContext, TableArchiver
+from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
+from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.forks import inherit_cluster_backups, with_fork
+from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.member import LeadershipLost, NotLeader
-from trizone.cluster.archive.catalog_copy import CATALOGS, LATEST, CatalogCopy, copy_of
-from trizone.cluster.archive.encoding import encode_document
-from trizone.cluster.archive.folder import root_prefix
-from trizone.cluster.archive.records import OWN, ROOTS
+from trizone.cluster.archive import names
+from trizone.cluster.archive.catalog_copy import COPY_AGAIN_S, RETIRED_CATALOGS, CatalogCopy, copy_of, latest_keys
+from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
+from trizone.cluster.archive.folder import names_in
+from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot, ReadingJob, new_root_name
+from trizone.cluster.features import Feature
+from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.random_source import RandomSource
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.tasks import Tasks, stop
 
 TICK_S: Final = 1.0
-COPY_AGAIN_S: Final = 600.0
-"""An earlier leader's late upload may replace the catalog's copy, so even an unchanged one is written again."""
+IDLE_CHECK_S: Final = 10.0
+REPORTS_S: Final = 0.1
+REPORTED_S: Final = 86_400.0
+"""How long a fork or a failed job counts as a problem."""
 
 _log = logging.getLogger(__name__)
 
@@ -36,6 +44,10 @@ class Archiver:
         self._context = context
         self._random = random
         self._claim: FolderClaim | None = None
+        self._is_claimed = False
+        self._new_root = ""
+        self._needs: dict[int, Needs] = {}
+        self._copied_at = (0, 0)
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._woken = asyncio.Event()
         self._copy: CatalogCopy | None = None
@@ -63,7 +75,10 @@ class Archiver:
     async def _attempt(self) -> None:
         try:
             if self._context.needs() or ROOTS.get(self._context.control.topology.records, OWN):
-                await self._step()
+                with contextlib.suppress(DivergedError):
+                    await self._step()
+            if self._claim is not None and self._claim.divergence:
+                await self._fork(self._claim)
             self._problem = ""
         except (NotLeader, LeadershipLost):
             return
@@ -74,25 +89,78 @@ class Archiver:
             await asyncio.sleep(TICK_S)
 
     async def _step(self) -> None:
-        context, stored = self._context, []
-        if self._claim is None:
-            claim = await take_claim(context.control, self._store, context.settings.archive, self._random)
-            prefix = f"{root_prefix(claim.root)}manifests/"
-            names = [each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)]
-            self._claim, stored = claim, [int(name) for name in names if name.isdecimal()]
+        context, claim, stored = self._context, self._claim, list[int]()
+        has_histories = context.control.topology.enabled(Feature.ARCHIVE_HISTORIES)
+        if claim is None or not (claim.divergence or (self._is_claimed and claim.has_histories == has_histories)):
+            claim, stored = await self._take_claim()
+        if claim.divergence:
+            return
+        context.look_at_space()
         for table in [table for table, task in self._tasks.items() if task.done()]:
             del self._tasks[table], self.tables[table]
-        for table in sorted({*context.needs(), *stored} - self.tables.keys()):
-            self.tables[table] = TableArchiver(table, self._claim, context)
+        needs, before = context.needs(), self._needs
+        self._needs = needs
+        for table in sorted({*needs, *stored} - self.tables.keys()):
+            self.tables[table] = TableArchiver(table, claim, context)
             self._tasks[table] = self._supervised.restarting("table_archiver", self.tables[table].run)
-        await self._copy_catalog(self._claim)
+        for table, archiver in self.tables.items() if needs is not before else ():
+            if needs.get(table) != before.get(table):
+                archiver.wake()
+        await claim.check(within_s=IDLE_CHECK_S)
+        await self._copy_catalog(claim)
+
+    async def _take_claim(self) -> tuple[FolderClaim, list[int]]:
+        """Also returns the tables that have a manifest."""
+        context, topology = self._context, self._context.control.topology
+        await self._stop_tables()
+        self._new_root = self._new_root or new_root_name(topology.cluster_id, self._random.bytes(4))
+        root = ROOTS.get(topology.records, OWN) or ArchiveRoot(self._new_root)
+        claim = self._claim = FolderClaim(self._store, context.control, context.clock, root)
+        await claim.take(context.settings.archive, self._random)
+        await inherit_cluster_backups(claim, context.control.topology)
+        prefix = f"{names.root_prefix(claim.root)}manifests/"
+        folders = {each.key.removeprefix(prefix).partition("/")[0] async for each in self._store.list(prefix)}
+        self._is_claimed, self._copy = True, None
+        return claim, [int(name) for name in folders if name.isascii() and name.isdecimal() and len(name) < 19]
+
+    async def _stop_tables(self) -> None:
+        self._is_claimed = False
+        await stop(*self._tasks.values())
+        self._tasks, self.tables = {}, {}
+
+    async def _fork(self, claim: FolderClaim) -> None:
+        """Auto-admin alone may have been rolled back. The nodes' reports then lead to an adoption instead."""
+        control, now, random = self._context.control, self._context.clock.wall(), self._random.bytes(4)
+        await self._stop_tables()
+        reports, topology = control.view.nodes.values(), control.topology
+        if 2 * len(reports) <= len(topology.nodes) or any(seen.catalog_at > topology.at for seen in reports):
+            await asyncio.sleep(REPORTS_S)
+        else:
+            await control.change(lambda catalog: with_fork(catalog, claim.root, claim.divergence, now, random))
+            _log.warning("this cluster leaves clusters/%s for a new history: %s", claim.root, claim.divergence)
+            self._claim = None
+        self._woken.set()
 
     async def _copy_catalog(self, claim: FolderClaim) -> None:
-        copy, last = copy_of(self._context.control.topology, self._context.clock.wall()), self._copy
-        if last is None or replace(copy, time=last.time) != last or copy.time - last.time > COPY_AGAIN_S:
-            await claim.check()
-            await claim.put(f"{CATALOGS}{LATEST}{claim.root}", encode_document(copy))
-            self._copy = copy
+        context, last = self._context, self._copy
+        topology, now = context.control.topology, context.clock.wall()
+        is_due = last is None or now - last.time > COPY_AGAIN_S
+        if is_due or topology.at != self._copied_at:
+            copy = copy_of(topology, now, context.settings.region)
+            if last is None or is_due or replace(copy, time=last.time) != last:
+                document = encode_document(copy)
+                for key in latest_keys(claim.root):
+                    await claim.put(key, document)
+                self._copy = copy
+            self._copied_at = topology.at
+        if is_due:
+            await self._expire_cluster_backups(claim)
+
+    async def _expire_cluster_backups(self, claim: FolderClaim) -> None:
+        prefix = names.root_prefix(claim.root) + RETIRED_CATALOGS
+        for name in await names_in(self._store, prefix, names.RETIRED):
+            if self._context.now_ms() - names.Retired.parse(name).time >= self._context.grace_s * 1000:
+                await self._store.delete(prefix + name)
 
     def problem_of(self, table: int) -> str:
         """Why the table is not archived now, if that is known."""
@@ -102,15 +170,33 @@ class Archiver:
         """Sentences for the operator."""
         if self._problem:
             yield self._problem
+        yield from self._fork_report()
         for table_id, each in self.tables.items():
             table = self._context.control.topology.table(table_id)
             name = f"Deleted table {table_id}" if table is None else f"Table {table.name}"
-            if each.problem:
-                yield f"{name}: {each.problem}"
-            if each.lacks_backups:
-                yield f"{name}: the archive lacks some of its backups; was the setting archive changed?"
-            if each.manifest.damaged:
-                yield f"{name}: damaged objects in data/{table_id}: {', '.join(each.manifest.damaged[:3])}"
+            yield from (f"{name}: {problem}" for problem in each.problems())
+        yield from self._failed_jobs()
+
+    def _fork_report(self) -> Iterator[str]:
+        root = ROOTS.get(self._context.control.topology.records, OWN)
+        if root is None or (fork := root.fork) is None:
+            return
+        inheriting = sum(each.is_inheriting for each in self.tables.values())
+        if inheriting or self._context.clock.wall() - fork.time < REPORTED_S:
+            yield (
+                f"The cluster was rolled back, or a copy was started: {fork.reason}. Its history has forked from "
+                f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}"
+                + (f". Tables that still need the former folder: {inheriting}" if inheriting else "")
+            )
+
+    def _failed_jobs(self) -> Iterator[str]:
+        """Those whose damage no table's task reports: it is in another cluster's folder, or in no single object."""
+        now, examined = self._context.clock.wall(), {job for each in self._needs.values() for job in each.suspects}
+        for key, job in JOBS.all(self._context.control.topology.records).items():
+            is_damage = job.state == "FAILED" and job.note.startswith(ArchiveDamagedError.code)
+            if is_damage and key not in examined and now - job.ended < REPORTED_S:
+                source = job.details(ReadingJob).archived
+                yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
 
     def lag_s(self) -> float:
         """The age of the oldest change that the archive may lack."""

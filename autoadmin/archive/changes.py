@@ -9,19 +9,24 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections import Counter
 from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.archive.claim import DivergedError
+from trizone.autoadmin.archive.needs import Cut
 from trizone.autoadmin.archive.partitions import read_partition
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import CHANGES, ChangeRow
 from trizone.cluster.archive.manifest import FOREVER, Cursor, TableManifest
+from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.clock import Clock
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.topology import Partition, PartitionState
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable
 
 READS_AT_ONCE: Final = 8
@@ -37,8 +42,12 @@ def timed(rows: list[ChangeRow], through: int, now: int) -> list[ChangeRow]:
     return [(key, time := max(time, min(stamp, now) + 1), before, after) for key, stamp, before, after in rows]
 
 
+def _added_items(change: ChangeRow) -> int:
+    return (len(change[3]) > codec.HEADER_SIZE) - (len(change[2]) > codec.HEADER_SIZE)
+
+
 class ChangeCopy:
-    """Follows one table from its saved manifest. Discard it after an ObjectStoreError or a GapError.
+    """Follows one table from its saved manifest. Discard it after any error but an ApiError.
 
     Cursors that pass no change advance only in memory, so an idle table writes nothing.
     """
@@ -53,6 +62,8 @@ class ChangeCopy:
         self._size = 0
         self._released: set[int] = set()
         self._counts: dict[int, tuple[int, int]] = {}
+        self._late: Counter[int] | None = None  # by time, the items that the second pass of a flush has added
+        self._is_flushed = False
 
     @property
     def through(self) -> int:
@@ -60,13 +71,20 @@ class ChangeCopy:
         return min((cursor.through for cursor in self._cursors.values()), default=0)
 
     @property
-    def counts(self) -> tuple[int, int]:
-        """The table's items and bytes at the last read."""
-        return sum(items for items, _ in self._counts.values()), sum(size for _, size in self._counts.values())
+    def cut(self) -> Cut:
+        """The saved manifest's last time, with the nodes' counts. After a flush, the item count is of that time."""
+        folder, time = self._writer.folder, self._writer.saved.through
+        late = sum(count for at, count in (self._late or {}).items() if at > time)
+        items, size = (sum(counts[at] for counts in self._counts.values()) for at in (0, 1))
+        return Cut(ArchivedPeriod.at(folder.root, folder.table, time), items - late, size, self._is_flushed)
 
     def _now(self) -> int:
         self._time = max(self._time, int(self._clock.wall() * 1000))
         return self._time
+
+    def _start(self, position: int, epoch: int, through: int) -> Cursor:
+        """An older node would let a mark fall behind."""
+        return Cursor(position, epoch, through, position if self._writer.claim.has_histories else 0)
 
     async def begin(self) -> None:
         """Start at each partition's current position. Raises ApiError."""
@@ -74,7 +92,7 @@ class ChangeCopy:
         began, cursors = self._now(), {}
         for partition in self._calls.topology.partitions_of(self._writer.folder.table):
             reply = await read_partition(self._calls, partition, storage_pb2.ArchiveRead())
-            cursors[partition.id] = Cursor(reply.archive.position, reply.archive.epoch, began)
+            cursors[partition.id] = self._start(reply.archive.position, reply.archive.epoch, began)
         self._cursors, self._time = cursors, self._now() + 1
         await self._writer.save(replace(self._advanced(), origin=self._time))
 
@@ -84,12 +102,18 @@ class ChangeCopy:
         With `flush`, the saved `through` then includes every write acknowledged before this call: the second pass
         raises it above the times that the first has assigned.
         """
-        failure = await self._read_all() or (await self._read_all() if flush else None)
+        self._late, self._is_flushed = None, False
+        if (failure := await self._read_all()) is None and flush:
+            self._late = Counter()
+            failure = await self._read_all()
         if flush or self._rows or self._cursors.keys() != self._writer.saved.cursors.keys():
             await self._save()
+        if self._writer.spare.cursors and self._writer.spare.cursors.keys() != self._cursors.keys():
+            await self._writer.settle()
         await self._release_parents()
         if failure is not None:
             raise failure
+        self._is_flushed = flush
 
     def _advanced(self) -> TableManifest:
         return replace(self._writer.saved, cursors=dict(self._cursors), clock=self._time)
@@ -104,6 +128,8 @@ class ChangeCopy:
         while waiting:
             turn, waiting = waiting[:READS_AT_ONCE], waiting[READS_AT_ONCE:]
             for result in await asyncio.gather(*map(self._read, turn)):
+                if isinstance(result, DivergedError):
+                    self._writer.claim.diverge(str(result))
                 if isinstance(result, GapError):
                     raise result
                 if isinstance(result, ApiError):
@@ -115,49 +141,63 @@ class ChangeCopy:
                 waiting += [each for each in self._cursors if waiting and not failure and each not in waiting]
         return failure
 
-    async def _read(self, partition_id: int) -> tuple[int, ...] | ApiError | GapError:
+    async def _read(self, partition_id: int) -> tuple[int, ...] | ApiError | GapError | DivergedError:
         """Read one slice. Returns the partitions to read next."""
         partition, cursor = self._calls.topology.partition(partition_id), self._cursors[partition_id]
         if partition is None or partition.state is PartitionState.DROPPED:
             return GapError(f"partition {partition_id} is gone")
         request = storage_pb2.ArchiveRead(
-            changes=True, after=cursor.position, epoch=cursor.epoch, confirmed=self._durable(partition_id)
+            changes=True,
+            after=cursor.position,
+            epoch=cursor.epoch,
+            confirmed=self._durable(partition_id),
+            mark=cursor.mark,
+            mark_crc=cursor.mark_crc,
         )
         asked_at = self._now()
         try:
             reply = await read_partition(self._calls, partition, request)
         except ApiError as error:
             return error
+        if reply.archive.diverged:
+            reason = f"the archive has changes of partition {partition_id} that its log lacks"
+            return GapError(reason) if cursor.inherited else DivergedError(reason)
         if reply.archive.gap:
             return GapError(f"partition {partition_id} has given up changes that were not archived")
         self._counts[partition_id] = (reply.items, reply.size)
         return self._take(partition, reply.archive, asked_at)
 
     def _durable(self, partition: int) -> int:
-        saved = self._writer.saved.cursors.get(partition)
+        """Nodes keep the changes until both manifests have them."""
+        saved = self._writer.spare.cursors.get(partition)
         return 0 if saved is None else saved.position
 
     def _take(self, partition: Partition, found: storage_pb2.ArchiveRows, asked_at: int) -> tuple[int, ...] | ApiError:
-        through = self._cursors[partition.id].through
+        cursor = self._cursors[partition.id]
+        through = cursor.through
         if rows := timed(CHANGES.decode(found.rows), through, self._now()):
             self._rows += rows
             self._size += len(found.rows)
             through, self._time = rows[-1][1] - 1, max(self._time, rows[-1][1])
+            if self._late is not None:
+                for row in rows:
+                    self._late[row[1]] += _added_items(row)
         is_last = not (found.more or found.sealed_at)
+        marked = found if found.mark and self._writer.claim.has_histories else cursor
         self._cursors[partition.id] = Cursor(
-            found.position, found.epoch, max(through, asked_at) if is_last else through
+            found.position, found.epoch, max(through, asked_at) if is_last else through, marked.mark, marked.mark_crc
         )
         if found.more or is_last:
             return (partition.id,) if found.more else ()
         if not partition.children:
             return unavailable(f"Partition {partition.id} is splitting")
         del self._cursors[partition.id], self._counts[partition.id]
-        self._cursors |= dict.fromkeys(partition.children, Cursor(found.sealed_at, found.epoch, through))
+        self._cursors |= dict.fromkeys(partition.children, self._start(found.sealed_at, found.epoch, through))
         return partition.children
 
     async def _release_parents(self) -> None:
         """Confirm the sealed partitions that the cursors have passed, so that they can be dropped."""
-        unread = set(self._writer.saved.cursors)
+        unread = {*self._writer.saved.cursors, *self._writer.spare.cursors}
         for parent in self._calls.topology.sealed_partitions_of(self._writer.folder.table):
             if parent.id in unread:
                 unread.update(parent.children)

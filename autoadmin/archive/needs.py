@@ -11,12 +11,16 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.catalog import Catalog, CatalogChange, next_change
 from trizone.autoadmin.record_changes import with_records
-from trizone.cluster.archive.manifest import Period, TableManifest
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.manifest import FOREVER, Period, TableManifest
+from trizone.cluster.archive.names import backup_name
 from trizone.cluster.archive.records import (
     BACKUPS,
+    DELETED_BACKUPS,
     OWN,
     ROOTS,
     ArchivedPeriod,
+    ArchiveRoot,
     Backup,
     ReadingJob,
     backup_id,
@@ -32,22 +36,26 @@ SYSTEM_BACKUP_S: Final = 35 * 86_400
 
 @dataclass
 class Needs:
-    """One table's recovery period, its backups in progress by id, and the periods that backups and jobs need."""
+    """What one table needs. Backups and jobs are by their ids."""
 
     days: int = 0
     creating: dict[str, Backup] = field(default_factory=dict)
+    unlisted: dict[str, Backup] = field(default_factory=dict)
+    """Finished backups without a manifest in this history's folder."""
+    listed: set[str] = field(default_factory=set)
+    """The names of the other finished backups' manifests."""
+    deleted: dict[str, str] = field(default_factory=dict)
     periods: list[Period] = field(default_factory=list)
+    """What the table's manifest must keep for backups and jobs."""
     is_read: bool = False
-
-    @property
-    def follows(self) -> bool:
-        """Whether the archive needs the table's changes."""
-        return bool(self.days or self.creating)
+    suspects: dict[str, str] = field(default_factory=dict)
+    """The objects that jobs have found damaged."""
+    follows: bool = False
+    """Whether the archive needs the table's changes."""
 
     def is_missing_from(self, manifest: TableManifest) -> bool:
         """Whether the manifest lacks the period of a finished backup or a job."""
-        unfinished = {backup.source.period for backup in self.creating.values() if backup.source is not None}
-        return not all(period in unfinished or manifest.covers(period) for period in self.periods)
+        return not all(period.last == FOREVER or manifest.covers(period) for period in self.periods)
 
 
 @dataclass(frozen=True)
@@ -57,6 +65,7 @@ class Cut:
     source: ArchivedPeriod
     items: int
     size: int
+    exact: bool
 
 
 def needs_of(topology: Topology) -> dict[int, Needs]:
@@ -64,20 +73,40 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
     if not topology.enabled(Feature.ARCHIVE):
         return {}
     needs: defaultdict[int, Needs] = defaultdict(Needs)
-    root = own.name if (own := ROOTS.get(topology.records, OWN)) else ""
+    root = ROOTS.get(topology.records, OWN) or ArchiveRoot("")
     for record in topology.tables.values():
         if record.table.recovery_days:
-            needs[record.table.id].days = record.table.recovery_days
-    for key, backup in BACKUPS.all(topology.records).items():
-        if not backup.available and backup.table.id in topology.tables:
-            needs[backup.table.id].creating[key] = backup
-        if backup.source is not None and backup.source.root == root:
-            needs[backup.source.table].periods.append(backup.source.period)
-    for job in JOBS.all(topology.records).values():
-        if job.running and (source := job.details(ReadingJob).archived) is not None and source.root == root:
-            needs[source.table].periods.append(source.period)
+            needs[record.table.id] = Needs(record.table.recovery_days, follows=True)
+    _add_backups(needs, topology, root)
+    for key, job in JOBS.all(topology.records).items():
+        suspect = ArchiveDamagedError.named_in(job.note) if job.state == "FAILED" else ""
+        source = job.details(ReadingJob).archived if job.running or suspect else None
+        if source is not None and source.root == root.name and job.running:
+            needs[source.table].periods += [] if source.backup else [source.period]
             needs[source.table].is_read = True
+        elif source is not None and source.root == root.name and source.table in needs:
+            needs[source.table].suspects[key] = suspect
     return dict(needs)
+
+
+def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: ArchiveRoot) -> None:
+    for key, backup in BACKUPS.all(topology.records).items():
+        if not backup.available and (backup.expires or backup.table.id in topology.tables):
+            needs[backup.table.id].creating[key] = backup
+            needs[backup.table.id].follows |= not backup.expires
+        if (source := backup.source) is None or not backup.is_of(root):
+            continue
+        own = needs[source.table]
+        if not backup.available:
+            own.periods.append(Period(source.period.first, FOREVER))  # it may have to use a later snapshot
+        elif source.backup and source.root == root.name:
+            own.listed.add(source.backup)
+        else:
+            own.periods += [source.period] if source.root == root.name else []
+            if topology.enabled(Feature.ARCHIVE_HISTORIES):
+                own.unlisted[key] = backup
+    for key, source in DELETED_BACKUPS.all(topology.records).items():
+        needs[source.table].deleted[key] = backup_name(key, source.period.last)
 
 
 def with_archive_readers(catalog: Catalog, needs: Mapping[int, Needs]) -> CatalogChange | None:
@@ -97,29 +126,42 @@ def without_expired_backups(catalog: Catalog, now: float) -> CatalogChange | Non
     gone = [
         key
         for key, backup in BACKUPS.all(catalog.topology.records).items()
-        if 0 < backup.expires <= now or not (backup.available or backup.table.id in catalog.topology.tables)
+        if 0 < backup.expires <= now
+        or not (backup.available or backup.expires or backup.table.id in catalog.topology.tables)
     ]
     return with_records(catalog, BACKUPS, dict.fromkeys(gone))
 
 
-def with_backup_progress(
-    catalog: Catalog, keys: Collection[str], manifest: TableManifest, cut: Cut
+def with_backup_moments(
+    catalog: Catalog, keys: Collection[str], manifest: TableManifest, cut: Cut | None
 ) -> CatalogChange | None:
-    """Give new backups their moment, finish those that the manifest covers, and delete those that a gap has ended."""
+    """Give new backups their moment, and delete the unfinished ones that a gap has ended."""
     changed: dict[str, Backup | None] = {}
     for key in keys:
-        if (backup := BACKUPS.get(catalog.topology.records, key)) is None:
+        if (backup := BACKUPS.get(catalog.topology.records, key)) is None or backup.available:
             continue
-        period = (backup.source or cut.source).period
-        if backup.source is None:
-            backup = replace(backup, source=cut.source, items=cut.items, size=cut.size)
-        available = manifest.covers(period)
-        changed[key] = replace(backup, available=available) if available or period.first >= manifest.origin else None
+        if backup.source is None and cut is not None:
+            changed[key] = replace(backup, source=cut.source, items=cut.items, size=cut.size, exact=cut.exact)
+        elif (
+            backup.source and backup.source.period.first < manifest.origin and not manifest.covers(backup.source.period)
+        ):
+            changed[key] = None
+    return with_records(catalog, BACKUPS, changed)
+
+
+def with_changed_backups(catalog: Catalog, backups: Mapping[str, Backup | None]) -> CatalogChange | None:
+    """Replace or delete those of these backups that still exist."""
+    stored = BACKUPS.all(catalog.topology.records)
+    changed = {
+        key: new and replace(new, deleted_by=stored[key].deleted_by) for key, new in backups.items() if key in stored
+    }
     return with_records(catalog, BACKUPS, changed)
 
 
 def with_system_backup(catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut) -> CatalogChange:
-    """A table's deletion together with its last backup."""
+    """A table's deletion together with its last backup. Release 288832b would delete an unfinished one."""
     name, time = f"{table.name}$DeletedTableBackup", cut.source.period.last / 1000
-    backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, True, time + SYSTEM_BACKUP_S)
+    available = not catalog.topology.enabled(Feature.ARCHIVE_HISTORIES)
+    backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, available, exact=cut.exact)
+    backup = replace(backup, expires=time + SYSTEM_BACKUP_S)
     return with_records(catalog, BACKUPS, {backup_id(table.name, time, bytes(4)): backup}, deletion) or deletion

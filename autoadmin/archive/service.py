@@ -9,18 +9,19 @@ from typing import Final
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.archiver import Archiver
+from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Cut, Needs, needs_of, with_archive_readers, without_expired_backups
-from trizone.autoadmin.archive.table_archiver import ArchiverContext, TableArchiver
+from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog import Catalog, CatalogChange
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.member import NotLeader
 from trizone.cluster.admin_client import AdminClient
 from trizone.cluster.archive.client import PROBE_AGAIN_S, PROBES, ArchiveClient
+from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError
-from trizone.cluster.pace import Pace
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
@@ -31,10 +32,10 @@ from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError, internal, resource_in_use, unavailable
 from trizone.dynamo.table import Table
 
-TABLES_AT_ONCE: Final = 8
 FLUSH_S: Final = 8.0
 FLUSH_FAILING_S: Final = 3.0
 POLL_S: Final = 0.02
+SYSTEM_BACKUP_WAIT_S: Final = 2.0
 PROBLEMS_SHOWN: Final = 10
 NO_ARCHIVE: Final = "This cluster has no archive: give its auto-admins and routers the setting archive"
 
@@ -92,11 +93,7 @@ class ArchiveService:
     async def _lead(self, store: ObjectStore, transport: Transport, random: RandomSource) -> None:
         control, clock, settings = self._control, self._clock, self._settings
         calls = Executor(transport, PushedCatalog(lambda: control.topology), clock, settings.cluster_id)
-        pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False)
-        context = ArchiverContext(
-            control, calls, clock, settings, self._needs, pace.take, asyncio.Semaphore(TABLES_AT_ONCE)
-        )
-        self._archiver = Archiver(store, context, random)
+        self._archiver = Archiver(store, ArchiverContext(control, calls, clock, settings, self._needs), random)
         epoch = control.topology.epoch
 
         def end_with_term() -> None:
@@ -129,8 +126,8 @@ class ArchiveService:
         reply = admin_pb2.ArchiveReply(problem=self._problem_of(table))
         archiver = self._table_archiver(table)
         window = None if archiver is None else archiver.manifest.window(self._needs().get(table, Needs()).days)
-        if window is not None and (root := ROOTS.get(self._control.topology.records, OWN)) is not None:
-            reply.root, (reply.earliest_ms, reply.latest_ms) = root.name, window
+        if archiver is not None and window is not None:
+            reply.root, (reply.earliest_ms, reply.latest_ms) = archiver.root, window
         return reply
 
     async def last_cut(self, table: Table) -> Cut | None:
@@ -144,8 +141,16 @@ class ArchiveService:
             )
         return cut if needs.days else None
 
+    async def await_system_backup(self, table: int) -> None:
+        """After a deletion, wait briefly, so that a small table's last backup is AVAILABLE at once."""
+        if (archiver := self._table_archiver(table)) is not None:
+            archiver.wake()
+            with contextlib.suppress(TimeoutError, NotLeader):
+                async with asyncio.timeout(SYSTEM_BACKUP_WAIT_S):
+                    await self._control.until(lambda _: not self._needs().get(table, Needs()).creating)
+
     async def _flush(self, table: int, *, restorable: bool) -> Cut | None:
-        """Archive the table's writes so far, within `FLUSH_S`. `restorable`: also wait for its first snapshot."""
+        """Archive the table's writes so far, within `FLUSH_S`. `restorable`: also wait until it may be deleted."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FLUSH_FAILING_S if self._problem_of(table) else FLUSH_S):
                 while self._needs().get(table, Needs()).follows:
@@ -154,7 +159,7 @@ class ArchiveService:
                     if archiver is None and self._archiver is not None:
                         self._archiver.wake()
                     cut = None if archiver is None else await archiver.flush()
-                    if archiver and cut and (not restorable or archiver.manifest.covers(cut.source.period)):
+                    if archiver and cut and (not restorable or self._may_delete(archiver.manifest, cut)):
                         return cut
                     await asyncio.sleep(POLL_S)
                 if not restorable and (archiver := self._table_archiver(table)) is not None:
@@ -162,6 +167,11 @@ class ArchiveService:
         if not self._control.serving:
             raise NotLeader
         return None
+
+    def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
+        """Backups and the snapshot that replaces damaged objects need the live table."""
+        is_mended = manifest.covers(cut.source.period) and manifest.snapshots[-1].first >= manifest.damaged_at
+        return is_mended and not self._needs().get(cut.source.table, Needs()).creating
 
     def _table_archiver(self, table: int) -> TableArchiver | None:
         return None if self._archiver is None else self._archiver.tables.get(table)
@@ -199,9 +209,11 @@ class ArchiveService:
         status = admin_pb2.ArchiveStatus(location=self._settings.archive, problems=self._recent_unshared())
         if self._store is None and needs_of(self._control.topology):
             status.problems.append(NO_ARCHIVE)
+        if (root := ROOTS.get(self._control.topology.records, OWN)) is not None:
+            status.history, status.forked_from = root.name, root.fork.parents[0] if root.fork else ""
         if (archiver := self._archiver) is not None:
             manifests = [each.manifest for each in archiver.tables.values()]
-            status.size = sum(manifest.size for manifest in manifests)
+            status.size = sum(each.size for each in archiver.tables.values())
             status.damaged = sum(len(manifest.damaged) for manifest in manifests)
             status.tables = sum(needs.follows for needs in self._needs().values())
             status.lag_seconds = archiver.lag_s()

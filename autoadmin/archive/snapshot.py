@@ -2,29 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-
 from msgspec.structs import astuple
 
+from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.partitions import read_partition
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import RunBuilder
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.keys import next_key
 
 
 class SnapshotCopy:
-    """One snapshot in progress. `pace` waits after so many bytes. A failed step can be repeated."""
+    """One snapshot in progress. A failed step can be repeated."""
 
-    def __init__(self, writer: TableWriter, calls: Executor, pace: Callable[[int], Awaitable[None]]) -> None:
+    def __init__(self, writer: TableWriter, context: ArchiverContext) -> None:
         self._writer = writer
-        self._calls = calls
-        self._pace = pace
+        self._calls = context.calls
+        self._pace = context.pace
         self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
         self._position = ALL_KEYS.low
         self.runs: list[Run] = []
@@ -45,7 +43,7 @@ class SnapshotCopy:
             found = (await read_partition(self._calls, partition, storage_pb2.ArchiveRead(items_from=start))).archive
             if found.last_key:
                 builder.add(found.rows, start, found.last_key)
-                await self._pace(len(found.rows))
+                await self._pace(len(found.rows), busy=found.busy)
             start = next_key(found.last_key) if found.more else partition.high
         if builder.raw_size:
             self.runs.append(await self._writer.put_run(builder))

@@ -5,47 +5,33 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.changes import ChangeCopy, GapError
-from trizone.autoadmin.archive.claim import FolderClaim
-from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_progress
+from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
+from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
+from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.autoadmin.executor import Control
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
-from trizone.cluster.archive.records import ArchivedPeriod
-from trizone.cluster.clock import Clock
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
-from trizone.cluster.requests.executor import Executor
-from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.errors import ApiError
 
 IDLE_READS_PER_SECOND: Final = 200
 """In a cluster with more partitions than this, idle tables are polled less often."""
 IDLE_SAVE_MS: Final = 3_600_000
 RETRY_S: Final = 0.25
+SETTLE_S = 10.0
+"""After this long without a change, the spare manifest catches up. Nodes keep the last changes until then."""
 
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class ArchiverContext:
-    """What the tables' tasks share. `turns` bounds how many work at once, and with that their memory."""
-
-    control: Control
-    calls: Executor
-    clock: Clock
-    settings: AutoAdminSettings
-    needs: Callable[[], dict[int, Needs]]
-    pace: Callable[[int], Awaitable[None]]
-    turns: asyncio.Semaphore
 
 
 class TableArchiver:
@@ -54,13 +40,15 @@ class TableArchiver:
     def __init__(self, table: int, claim: FolderClaim, context: ArchiverContext) -> None:
         self._table = table
         self._context = context
-        self._writer = TableWriter(claim, table)
-        self._upkeep = Upkeep(self._writer, context.clock, context.settings.archive_scrub_interval, context.pace)
+        self._writer = TableWriter(claim, table, context.now_ms)
+        self._sweeper = Sweeper(self._writer, context)
+        self._upkeep = Upkeep(self._writer, self._sweeper, context)
+        self._backups = BackupKeeper(self._writer, self._sweeper, context)
         self._changes: ChangeCopy | None = None
         self._snapshot: SnapshotCopy | None = None
         self._waiting: list[asyncio.Future[Cut | None]] = []
         self._woken = asyncio.Event()
-        self._copy_at = 0.0
+        self._copy_at = self._changed_at = 0.0
         self._store_failed = self._deleted = False
         self.problem = ""
         self.through = int(context.clock.wall() * 1000)
@@ -72,9 +60,35 @@ class TableArchiver:
         return self._writer.saved
 
     @property
-    def lacks_backups(self) -> bool:
-        """Whether the catalog lists a finished backup that this folder does not hold."""
-        return bool(self._writer.saved_name) and self._needs().is_missing_from(self.manifest)
+    def root(self) -> str:
+        """The history that it writes."""
+        return self._writer.folder.root
+
+    @property
+    def size(self) -> int:
+        """The stored bytes of the window and the backups."""
+        return self.manifest.size + self._sweeper.backup_bytes
+
+    @property
+    def is_inheriting(self) -> bool:
+        """Whether it still needs objects in a parent's folder."""
+        sources = (backup.source for backup in self._needs().unlisted.values())
+        return not self._writer.is_open or self.manifest.inherited or any(at and at.root != self.root for at in sources)
+
+    def problems(self) -> Iterator[str]:
+        """For the operator, without the table's name."""
+        needs, damaged = self._needs(), self.manifest.damaged
+        yield from filter(None, (self.problem, *self._backups.problems))
+        if self._writer.is_open and (
+            needs.is_missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed
+        ):
+            yield "the archive lacks some of its backups; trizone archive verify names them"
+        if damaged:
+            yield f"damaged objects in data/{self._table}: {', '.join(damaged[:3])}; see trizone archive verify"
+
+    def wake(self) -> None:
+        """The table's needs have changed."""
+        self._woken.set()
 
     def flush(self) -> asyncio.Future[Cut | None]:
         """A moment that includes all writes acknowledged so far; None if the archive does not follow the table."""
@@ -86,29 +100,40 @@ class TableArchiver:
         return self._waiting[-1]
 
     async def run(self) -> None:
-        """Work until nothing needs the table any more, then delete its folder."""
-        while True:
-            self._woken.clear()
-            try:
-                async with self._context.turns:
-                    if await self._step():
-                        return
-            except Exception as error:
-                self._failed(error)
-                await asyncio.sleep(RETRY_S if any(not each.done() for each in self._waiting) else self._idle_pause_s())
-                continue
-            self.problem, self._store_failed = "", False
-            if self._snapshot is None and not self._upkeep.is_busy:
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(max(0.001, self._copy_at - self._context.clock.boottime())):
-                        await self._woken.wait()
+        """Work until nothing needs the table any more and its folder is deleted, or until the history forks."""
+        try:
+            while not (self._deleted or self._writer.claim.divergence):
+                await self._attempt()
+        finally:
+            self._deleted = True
+            _resolve(self._waiting, None)
+            await self._backups.close()
+
+    async def _attempt(self) -> None:
+        self._woken.clear()
+        try:
+            async with self._context.turns.take():
+                await self._step()
+        except DivergedError:
+            return
+        except Exception as error:
+            self._failed(error)
+            await asyncio.sleep(RETRY_S if any(not each.done() for each in self._waiting) else self._idle_pause_s())
+            return
+        self.problem, self._store_failed = "", False
+        if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._deleted):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(max(0.001, self._copy_at - self._context.clock.boottime())):
+                    await self._woken.wait()
 
     def _failed(self, error: Exception) -> None:
         self.problem = error.message if isinstance(error, ApiError) else str(error)
         if isinstance(error, ApiError):
             return
         self._changes = None
-        self._upkeep.sweep_later()
+        self._sweeper.later()
+        if isinstance(error, StoreFullError):
+            self._context.full_at = self._context.clock.boottime()
         if not (self._store_failed or isinstance(error, NotLeader | LeadershipLost)):
             self._store_failed = True
             if isinstance(error, ObjectStoreError):
@@ -123,11 +148,14 @@ class TableArchiver:
     def _needs(self) -> Needs:
         return self._context.needs().get(self._table) or Needs()
 
-    async def _step(self) -> bool:
-        """Returns whether the folder is deleted."""
-        if not self._writer.saved_name:
-            await self._writer.open()
+    async def _step(self) -> None:
+        writer = self._writer
+        if not writer.is_open:
+            await writer.open()
             self.through = self.manifest.through or self.through
+            self._sweeper.later()
+            if writer.spare_name or not self._needs().follows:
+                self._sweeper.soon()
         waiting, needs, cut = [each for each in self._waiting if not each.done()], self._needs(), None
         if not needs.follows:
             await self._stop_following()
@@ -139,27 +167,39 @@ class TableArchiver:
                 if self._needs().follows:
                     _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
                 await self._stop_following()
-                return False
+                return
             except (ApiError, StoreFullError):
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
-        _resolve(waiting, cut)
-        if self._table not in self._context.needs() and not self.manifest.cursors:
-            await self._upkeep.delete_all()
+        if waiting:
+            await writer.claim.check(fresh=True)  # a copy of the cluster that claims later takes over this moment too
+        await self._maintain(lambda: _resolve(waiting, cut))
+        if self._table not in self._context.needs() and self._sweeper.is_empty and not self._upkeep.is_busy:
+            await writer.delete_manifests()
             self._deleted = True
-            _resolve(self._waiting, None)
-            return True
-        await self._maintain()
-        return False
 
-    async def _maintain(self) -> None:
-        await self._upkeep.step(self._needs, self._snapshot.runs if self._snapshot else ())
+    async def _maintain(self, answer: Callable[[], None] = lambda: None) -> None:
+        """A small backup is finished before its request is answered. A full archive must not hold up the upkeep."""
+        try:
+            await self._backups.step(self._needs())
+        except StoreFullError:
+            await self._keep_up()
+            raise
+        finally:
+            answer()
+        await self._keep_up()
+        if self._context.clock.boottime() - self._changed_at >= SETTLE_S:
+            await self._writer.settle()
+
+    async def _keep_up(self) -> None:
+        await self._upkeep.step(self._needs, (*(self._snapshot.runs if self._snapshot else ()), *self._backups.in_use))
 
     async def _stop_following(self) -> None:
         self._changes = self._snapshot = None
         if self.manifest.cursors:
-            self._upkeep.sweep_later()
+            self._sweeper.later()
             await self._writer.save(closed(self.manifest))
+            await self._writer.settle()
 
     async def _follow(self, needs: Needs, *, flush: bool) -> Cut:
         context, writer = self._context, self._writer
@@ -172,19 +212,18 @@ class TableArchiver:
         if bool(needs.days) != bool(self.manifest.recovery_since):
             await writer.save(replace(self.manifest, recovery_since=needs.days and self.manifest.through))
         if self._snapshot is None and needs_snapshot(self.manifest, needs.days):
-            self._snapshot = SnapshotCopy(writer, context.calls, context.pace)
+            self._snapshot = SnapshotCopy(writer, context)
         if (snapshot := self._snapshot) is not None:
             await snapshot.step()
             if snapshot.is_read:
                 await self._copy(changes, flush=True)
                 await snapshot.finish()
                 self._snapshot = None
-        manifest = self.manifest
-        cut = Cut(ArchivedPeriod.at(writer.claim.root, self._table, manifest.through), *changes.counts)
+                await writer.settle()
         if needs.creating:
-            await context.control.change(lambda catalog: with_backup_progress(catalog, needs.creating, manifest, cut))
-            self._woken.set()
-        return cut
+            manifest, cut = self.manifest, changes.cut if flush else None
+            await context.control.change(lambda catalog: with_backup_moments(catalog, needs.creating, manifest, cut))
+        return changes.cut
 
     def _needs_flush(self, needs: Needs) -> bool:
         manifest = self.manifest
@@ -199,6 +238,7 @@ class TableArchiver:
         await changes.copy(flush=flush)
         self.through = changes.through
         is_idle = len(self.manifest.runs) == runs
+        self._changed_at = self._changed_at if is_idle else began
         self._copy_at = began + (self._idle_pause_s() if is_idle else self._context.settings.archive_interval)
 
 

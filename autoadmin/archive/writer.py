@@ -3,47 +3,138 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import contextlib
+import logging
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from operator import itemgetter
 
 import msgspec
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import FolderClaim
-from trizone.cluster.archive.encoding import CHANGES, ChangeRow, RunBuilder, encode_document, in_blocks
-from trizone.cluster.archive.folder import TableFolder
+from trizone.autoadmin.archive.forks import inherited_manifest
+from trizone.cluster.archive import names
+from trizone.cluster.archive.encoding import (
+    CHANGES,
+    ArchiveDamagedError,
+    ChangeRow,
+    RunBuilder,
+    encode_document,
+    in_blocks,
+    verify_run,
+)
+from trizone.cluster.archive.folder import TableFolder, names_in
 from trizone.cluster.archive.manifest import Run, RunList, TableManifest, runs_to_merge
+from trizone.cluster.archive.names import Retired
 
 LISTED_RUNS = 64
 """Old runs move from the manifest into lists of this length."""
 
+_log = logging.getLogger(__name__)
+
+
+def _essence(manifest: TableManifest) -> object:
+    """Without what changes while the table is idle."""
+    marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
+    return manifest.runs, manifest.lists, marks, manifest.recovery_since, manifest.inherited
+
 
 class TableWriter:
-    """`saved` is the last manifest known to be durable. Every method raises ObjectStoreError or NotLeader."""
+    """`saved` is the last manifest known to be durable, and `spare` the one before it, which is kept too.
 
-    def __init__(self, claim: FolderClaim, table: int) -> None:
+    Every method raises as the claim does.
+    """
+
+    def __init__(self, claim: FolderClaim, table: int, now_ms: Callable[[], int]) -> None:
         self.claim = claim
         self.folder = TableFolder(claim.store, claim.root, table)
-        self.saved = TableManifest()
-        self.saved_name = ""
+        self.saved = self.spare = TableManifest()
+        self.saved_name = self.spare_name = ""
+        self.is_open = False
+        self._now_ms = now_ms
 
     async def open(self) -> None:
         """Take over the newest manifest. Writing it again supersedes any that an earlier leader still uploads."""
-        await self.claim.check()
-        await self.save(await self.folder.manifest())
+        claim, folder = self.claim, self.folder
+        await claim.check()
+        name, manifest, damaged = await folder.find_manifest()
+        if name and not claim.knows(name):
+            claim.diverge(f"the archive has a manifest of table {folder.table} that is ahead of the catalog")
+        for key in damaged:
+            _log.warning("the archive's manifest %s is damaged, and is ignored", key)
+        if not name:
+            if await names_in(claim.store, folder.data, names.OBJECT):
+                await self.retire(claim.next_name(), b"")  # they stay for the grace period, in case it is put back
+            manifest = replace(await inherited_manifest(claim, folder.table), scrubbed_at=self._now_ms())
+        self.saved, self.saved_name = manifest, name
+        await self.save(manifest)
+        self.is_open = True
 
     async def save(self, manifest: TableManifest) -> None:
-        """Replace the manifest."""
-        name, previous = self.claim.next_name(), self.saved_name
-        await self.claim.put(self.folder.manifests + name, encode_document(manifest))
-        await self.claim.check()
-        self.saved, self.saved_name = manifest, name
-        if previous:
-            await self.claim.store.delete(self.folder.manifests + previous)
+        """Replace the manifest. A cursor proves its history only to a copy that has its partition and its reader."""
+        if manifest.cursors.keys() != self.saved.cursors.keys():
+            await self.claim.renew()
+        name, superseded = self.claim.next_name(), self.spare_name
+        await self.claim.put(self.folder.manifests + name, encode_document(replace(manifest, name=name)))
+        await self.claim.check_upload()
+        self.spare, self.spare_name, self.saved, self.saved_name = self.saved, self.saved_name, manifest, name
+        if superseded and self.claim.wrote(superseded):
+            await self.claim.store.delete(self.folder.manifests + superseded)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the spare manifest restores the same items, so that the loss of either costs nothing."""
+        return _essence(self.saved) == _essence(self.spare)
+
+    async def settle(self) -> None:
+        """Write the manifest again if the spare one differs."""
+        if not self.is_settled:
+            await self.save(self.saved)
+
+    async def retire(self, name: str, data: bytes) -> None:
+        """Begin the grace period of a manifest or a backup."""
+        await self.claim.put(f"{self.folder.retired}{Retired(self._now_ms(), name)}", data)
+
+    async def retire_saved(self) -> None:
+        """Keep the manifest's objects for the grace period."""
+        await self.retire(self.saved_name, encode_document(replace(self.saved, name=self.saved_name)))
+
+    async def delete_manifests(self) -> None:
+        """Delete the rest of an empty folder."""
+        for name in await names_in(self.claim.store, self.folder.manifests, names.OBJECT):
+            if name <= self.saved_name:
+                await self.claim.store.delete(self.folder.manifests + name)
+
+    async def record_damage(self, name: str) -> None:
+        """Show the object in the status, and ask for a new snapshot."""
+        saved = self.saved
+        if name not in saved.damaged:
+            await self.save(replace(saved, damaged=(*saved.damaged, name), damaged_at=saved.clock + 1))
+            _log.error("the archive's object %s of table %d is damaged or missing", name, self.folder.table)
+
+    async def forget_damage(self, still_needed: Collection[str]) -> None:
+        """Drop all other objects from the list of damaged ones."""
+        if (kept := tuple(name for name in self.saved.damaged if name in still_needed)) != self.saved.damaged:
+            await self.save(replace(self.saved, damaged=kept))
+
+    @contextlib.asynccontextmanager
+    async def checking(self, name: str) -> AsyncIterator[None]:
+        """Record whether the block, which reads all of this object, finds it damaged."""
+        try:
+            yield
+        except ArchiveDamagedError:
+            await self.record_damage(name)
+        else:
+            await self.forget_damage(set(self.saved.damaged) - {name})
+
+    async def copy_inherited(self, run: Run) -> None:
+        """Copy a run from a parent's folder, under the same name."""
+        async with self.checking(run.name):
+            verify_run(run, data := await self.folder.get(run.name))
+            await self.claim.put(self.folder.data + run.name, data)
 
     async def put_run(self, builder: RunBuilder) -> Run:
         """Upload a run."""
-        await self.claim.check()
         run, data = builder.finish(self.claim.next_name())
         await self.claim.put(self.folder.data + run.name, data)
         return run

@@ -2,12 +2,14 @@
 
 A run is a series of blocks and then their index, each zlib-compressed MessagePack. The manifest has the index's CRC-32,
 the index has each block's, and each item keeps the one from its store. A document is two equal copies of: format
-version (1 byte), CRC-32 (4, little-endian), zlib-compressed JSON. Either copy is enough.
+version (1 byte), CRC-32 (4, little-endian), zlib-compressed JSON. Either copy is enough, also in a shortened file.
 """
 
 from __future__ import annotations
 
+import contextlib
 import struct
+import zlib
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
@@ -38,6 +40,11 @@ class ArchiveDamagedError(ObjectStoreError):
         super().__init__(f"The archive's object {name} is damaged or missing")
         self.name = name
 
+    @classmethod
+    def named_in(cls, note: str) -> str:
+        """The object in the note of a job that failed with this error; "" for any other note."""
+        return note.partition("object ")[2].partition(" is ")[0] if note.startswith(cls.code) else ""
+
 
 class Block(NamedTuple):
     """An entry of a run's index. No key of the block is outside `first_key` to `last_key`."""
@@ -61,7 +68,7 @@ class RunBuilder:
     def __init__(self) -> None:
         self._data = bytearray()
         self._blocks: list[Block] = []
-        self.raw_size = 0
+        self.raw_size = self._rows = 0
 
     def add(self, rows: bytes, first_key: bytes, last_key: bytes) -> None:
         """Add a block of rows in MessagePack."""
@@ -69,12 +76,19 @@ class RunBuilder:
         self._data += packed
         self._blocks.append(Block(first_key, last_key, start, len(self._data), len(rows), crc32(packed)))
         self.raw_size += len(rows)
+        self._rows += _array_length(rows)
 
     def finish(self, name: str) -> tuple[Run, bytes]:
         """The run's description and its object. It needs at least one block."""
         index = isal_zlib.compress(msgspec.msgpack.encode(self._blocks), 1)
         data = b"".join((self._data, index))
-        return Run(name, len(data), self.raw_size, len(self._data), crc32(index), self._blocks[-1].last_key), data
+        last_key = self._blocks[-1].last_key
+        return Run(name, len(data), self.raw_size, len(self._data), crc32(index), last_key, rows=self._rows), data
+
+
+def _array_length(packed: bytes) -> int:
+    """From the head of a MessagePack array."""
+    return packed[0] & 0x0F if packed[0] < 0xDC else int.from_bytes(packed[1 : 3 if packed[0] == 0xDC else 5], "big")
 
 
 def in_blocks(rows: Sequence[ChangeRow]) -> Iterator[Sequence[ChangeRow]]:
@@ -96,7 +110,7 @@ def unpack(name: str, packed: bytes, crc: int, decoder: msgspec.msgpack.Decoder[
 
 def verify_run(run: Run, data: bytes) -> None:
     """Check every byte of a run's object. Raises ArchiveDamagedError."""
-    blocks = unpack(run.name, data[run.index_at :], run.index_crc, INDEX)
+    blocks = unpack(run.name, data[run.index_at : run.size], run.index_crc, INDEX)
     if any(crc32(data[block.start : block.end]) != block.crc for block in blocks):
         raise ArchiveDamagedError(run.name)
 
@@ -109,8 +123,24 @@ def encode_document(value: object) -> bytes:
 
 def decode_document(name: str, data: bytes, kind: type[T]) -> T:
     """Decode the first intact copy. Raises ArchiveDamagedError."""
-    for copy in (data[: len(data) // 2], data[len(data) // 2 :]):
+    for copy in _copies(data):
         packed = copy[_HEAD.size :]
         if packed and copy.startswith(_HEAD.pack(VERSION, crc32(packed))):
-            return msgspec.json.decode(isal_zlib.decompress(packed), type=kind)
+            with contextlib.suppress(msgspec.DecodeError):
+                return msgspec.json.decode(isal_zlib.decompress(packed), type=kind)
     raise ArchiveDamagedError(name)
+
+
+def is_whole_document(data: bytes) -> bool:
+    """Whether a document that can be decoded still has both copies."""
+    return data[: len(data) // 2] == data[len(data) // 2 :]
+
+
+def _copies(data: bytes) -> Iterator[bytes]:
+    """The halves; then, for a file whose length has changed, the first copy up to the end of its stream."""
+    yield data[: len(data) // 2]
+    yield data[len(data) // 2 :]
+    stream = zlib.decompressobj()
+    with contextlib.suppress(zlib.error):
+        stream.decompress(data[_HEAD.size :])
+    yield data[: len(data) - len(stream.unused_data)]

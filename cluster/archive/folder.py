@@ -1,57 +1,169 @@
-"""Reads the objects of one table in the archive. Objects never change, and the manifest with the last name counts."""
+"""Reads the objects of one table in the archive. Objects never change, and the last intact manifest counts."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator
-from typing import Final, TypeVar
+import re
+from collections.abc import AsyncIterator, Iterable
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
+from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import INDEX, ArchiveDamagedError, Block, decode_document, unpack
-from trizone.cluster.archive.manifest import Period, Run, RunList, TableManifest
-from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, StoreUnavailableError
+from trizone.cluster.archive.manifest import Contents, Period, Run, RunList, TableManifest, TableSnapshot
+from trizone.cluster.archive.names import Retired, root_prefix
+from trizone.cluster.archive.records import ArchivedPeriod, BackupManifest, Fork
+from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError, StoreUnavailableError
 
 T = TypeVar("T")
 LISTINGS_MAX: Final = 5
+FORK: Final = "fork"
 
 
-def root_prefix(root: str) -> str:
-    """The start of the keys of one cluster's tables."""
-    return f"clusters/{root}/"
+class NotArchivedError(ObjectStoreError):
+    """The manifest does not cover the time."""
+
+    code = "NotArchived"
+
+    def __init__(self) -> None:
+        super().__init__("The archive does not hold the table at that time; do all servers share one archive?")
+
+
+class FoundManifest(NamedTuple):
+    """The newest intact manifest, and the keys of the damaged ones above it. Without a `name` it is empty."""
+
+    name: str
+    manifest: TableManifest
+    damaged: tuple[str, ...] = ()
+
+
+async def names_in(store: ObjectStore, prefix: str, form: re.Pattern[str]) -> list[str]:
+    """The sorted names in a folder, without those of stray files. Raises ObjectStoreError."""
+    return sorted([name async for each in store.list(prefix) if form.fullmatch(name := each.key[len(prefix) :])])
+
+
+async def parents_of(store: ObjectStore, root: str) -> tuple[str, ...]:
+    """The histories that this one has forked from, nearest first. Raises ObjectStoreError."""
+    key = root_prefix(root) + FORK
+    try:
+        return decode_document(key, await store.get(key), Fork).parents
+    except (NoSuchKeyError, ArchiveDamagedError):
+        return ()
+
+
+def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:
+    """A manifest counts only under the name that it was written with. Raises ArchiveDamagedError."""
+    manifest = decode_document(key, data, TableManifest)
+    if manifest.name != ("" if names.step_of(name) is None else name):
+        raise ArchiveDamagedError(key)
+    return replace(manifest, name="")
 
 
 class TableFolder:
-    """The table with the id `table` in the cluster's folder `root`. Every method raises ObjectStoreError."""
+    """The table with the id `table` in the history `root`. Every method raises ObjectStoreError.
+
+    A fork reads the objects that it has not copied yet from its parents.
+    """
 
     def __init__(self, store: ObjectStore, root: str, table: int) -> None:
         self.store = store
         self.root = root
         self.table = table
-        self.manifests = f"{root_prefix(root)}manifests/{table}/"
-        self.data = f"{root_prefix(root)}data/{table}/"
+        self.manifests, self.data, self.backups, self.retired = (
+            f"{root_prefix(root)}{kind}/{table}/" for kind in ("manifests", "data", "backups", "retired")
+        )
+        self._parents: tuple[str, ...] = ()
 
     async def manifest(self) -> TableManifest:
-        """The newest manifest, or an empty one. A listing can miss a manifest that is being replaced."""
+        """The newest intact manifest, or an empty one if there never was any."""
+        found = await self.find_manifest()
+        if found.damaged and not found.name:
+            raise ArchiveDamagedError(found.damaged[0])
+        return found.manifest
+
+    async def find_manifest(self) -> FoundManifest:
+        """A listing can miss manifests that are being replaced."""
+        listed: list[str] = []
         for _ in range(LISTINGS_MAX):
-            if key := max([each.key async for each in self.store.list(self.manifests)], default=""):
-                with contextlib.suppress(NoSuchKeyError):
-                    return decode_document(key, await self.store.get(key), TableManifest)
-        if key:
+            try:
+                if listed := await names_in(self.store, self.manifests, names.OBJECT):
+                    return await self.first_intact(reversed(listed))
+            except NoSuchKeyError:
+                continue
+        if listed:
             raise StoreUnavailableError("The table's manifest is replaced faster than it can be read")
-        return TableManifest()
+        return FoundManifest("", TableManifest())
+
+    async def first_intact(self, manifests: Iterable[str]) -> FoundManifest:
+        """Read manifests by name, until one is intact."""
+        damaged: list[str] = []
+        for name in manifests:
+            try:
+                key = self.manifests + name
+                return FoundManifest(name, decode_manifest(key, name, await self.store.get(key)), tuple(damaged))
+            except ArchiveDamagedError as error:
+                damaged.append(error.name)
+        return FoundManifest("", TableManifest(), tuple(damaged))
+
+    async def retirements(self) -> list[Retired]:
+        """The former manifests and deleted backups, oldest first."""
+        return [Retired.parse(name) for name in await names_in(self.store, self.retired, names.RETIRED)]
+
+    async def backup_names(self) -> list[str]:
+        """The manifests of the backups that are not deleted, oldest first."""
+        stored = await names_in(self.store, self.backups, names.BACKUP)
+        deleted = {each.name for each in await self.retirements()} if stored else set()
+        return [name for name in stored if name not in deleted]
+
+    async def backup(self, name: str) -> BackupManifest:
+        """A backup's manifest."""
+        found = decode_document(name, await self.read(self.backups + name), BackupManifest)
+        if names.backup_name(found.id, found.contents.time) != name:
+            raise ArchiveDamagedError(name)
+        return found
+
+    async def contents(self, source: ArchivedPeriod) -> Contents:
+        """What restores the table at the end of the period."""
+        if source.backup:
+            return (await self.backup(source.backup)).contents
+        time, found = source.period.last, await self.find_manifest()
+        if (snapshot := found.manifest.snapshot_for(time)) is not None:
+            return await self.contents_from(found.manifest, snapshot, time)
+        for name in await names_in(self.store, self.backups, names.BACKUP):  # a record of 288832b names no manifest
+            if name.startswith(f"{time:014d}-"):
+                return (await self.backup(name)).contents
+        raise ArchiveDamagedError(found.damaged[0]) if found.damaged else NotArchivedError
+
+    async def contents_from(self, manifest: TableManifest, snapshot: TableSnapshot, time: int) -> Contents:
+        """The snapshot may be later than `time`, if the manifest has all changes between them."""
+        period = Period(min(snapshot.first, time) + 1, max(time, snapshot.last))
+        return Contents(time, period, tuple(await self.runs(snapshot)), tuple(await self.change_runs(manifest, period)))
 
     async def get(self, name: str, start: int = 0, end: int | None = None) -> bytes:
-        """A range of an object that a manifest names."""
+        """A range of a run or a list."""
+        return await self.read(self.data + name, start, end)
+
+    async def read(self, key: str, start: int = 0, end: int | None = None) -> bytes:
+        """A range of an object that must exist."""
         try:
-            return await self.store.get(self.data + name, start, end)
+            return await self.store.get(key, start, end)
         except NoSuchKeyError:
-            raise ArchiveDamagedError(name) from None
+            self._parents = self._parents or await parents_of(self.store, self.root)
+        for root in (*self._parents, self.root) if self._parents else ():  # it may have been copied meanwhile
+            try:
+                return await self.store.get(root_prefix(root) + key.removeprefix(root_prefix(self.root)), start, end)
+            except NoSuchKeyError:
+                continue
+        raise ArchiveDamagedError(key.rpartition("/")[2])
 
     async def runs(self, listed: RunList) -> list[Run]:
         """The runs of a list or a snapshot."""
-        return decode_document(listed.name, await self.get(listed.name), list[Run])
+        runs = decode_document(listed.name, await self.get(listed.name), list[Run])
+        if (sum(run.size for run in runs), sum(run.raw_size for run in runs)) != (listed.size, listed.raw_size):
+            raise ArchiveDamagedError(listed.name)
+        return runs
 
     async def change_runs(self, manifest: TableManifest, period: Period) -> list[Run]:
         """The runs with changes of this period, oldest first."""
@@ -60,8 +172,12 @@ class TableFolder:
         return [run for run in (*older, *manifest.runs) if period.overlaps(run.first, run.last)]
 
     async def index(self, run: Run) -> list[Block]:
-        """The run's blocks."""
-        return unpack(run.name, await self.get(run.name, run.index_at, run.size), run.index_crc, INDEX)
+        """The run's blocks. S3 refuses a range beyond a shortened object, which must not pass for an outage."""
+        try:
+            packed = await self.get(run.name, run.index_at, run.size)
+        except StoreUnavailableError:
+            packed = (await self.get(run.name))[run.index_at : run.size]
+        return unpack(run.name, packed, run.index_crc, INDEX)
 
     async def rows(self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T]) -> AsyncIterator[T]:
         """The rows of each of these consecutive blocks. Other tasks run between two blocks."""

@@ -6,15 +6,15 @@ It folds the changes of one range of keys at a time, so memory holds that range 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 from trizone.cluster.archive.encoding import CHANGES, ITEMS, Block, ChangeRow, ItemRow
-from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.manifest import Period, Run, TableManifest
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.manifest import Contents, Period, Run
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.objects.store import ObjectStoreError
 from trizone.dynamo import codec
 
 RANGE_BYTES = 16 << 20
@@ -22,15 +22,6 @@ PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS = 500
 
 _Folded: TypeAlias = dict[bytes, ChangeRow]
-
-
-class NotArchivedError(ObjectStoreError):
-    """The manifest does not cover the time."""
-
-    code = "NotArchived"
-
-    def __init__(self) -> None:
-        super().__init__("The archive does not hold the table at that time; do all servers share one archive?")
 
 
 class PastItem(NamedTuple):
@@ -54,14 +45,10 @@ class NetChange(NamedTuple):
 _Record = TypeVar("_Record", PastItem, NetChange)
 
 
-async def items_at(folder: TableFolder, time: int, keys: KeyRange) -> AsyncIterator[list[PastItem]]:
-    """Pages of the table at this time. Raises ObjectStoreError and CorruptItem."""
-    manifest = await folder.manifest()
-    snapshot = manifest.snapshot_for(time)
-    if snapshot is None:
-        raise NotArchivedError
-    runs, period = await folder.runs(snapshot), Period(snapshot.first + 1, max(time, snapshot.last))
-    async for part, changes in _folded(folder, manifest, period, keys, lambda old, new: state_at(time, old, new)):
+async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
+    """Pages of the table at the time of `contents`. Raises ObjectStoreError and CorruptItem."""
+    runs, fold = contents.snapshot, partial(state_at, contents.time)
+    async for part, changes in _folded(folder, contents.changes, contents.period, keys, fold):
         changed, done = sorted(changes), 0
         async for rows in _snapshot_rows(folder, runs, part):
             end = bisect_right(changed, rows[-1][0])
@@ -84,7 +71,8 @@ async def changes_in(folder: TableFolder, period: Period, keys: KeyRange) -> Asy
     manifest = await folder.manifest()
     if not manifest.covers(period):
         raise NotArchivedError
-    async for _, changes in _folded(folder, manifest, Period(period.first + 1, period.last), keys, _joined):
+    period = Period(period.first + 1, period.last)
+    async for _, changes in _folded(folder, await folder.change_runs(manifest, period), period, keys, _joined):
         for page in _pages(_net_changes(changes)):
             yield page
 
@@ -117,7 +105,7 @@ def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
         yield page
 
 
-async def _snapshot_rows(folder: TableFolder, runs: list[Run], keys: KeyRange) -> AsyncIterator[list[ItemRow]]:
+async def _snapshot_rows(folder: TableFolder, runs: Sequence[Run], keys: KeyRange) -> AsyncIterator[list[ItemRow]]:
     first, last = (bisect_left(runs, key, key=attrgetter("last_key")) for key in (keys.low, keys.high))
     for run in runs[first : last + 1]:
         async for rows in folder.rows(run, _overlapping(await folder.index(run), keys), ITEMS):
@@ -127,13 +115,13 @@ async def _snapshot_rows(folder: TableFolder, runs: list[Run], keys: KeyRange) -
 
 async def _folded(
     folder: TableFolder,
-    manifest: TableManifest,
+    runs: Sequence[Run],
     period: Period,
     keys: KeyRange,
     fold: Callable[[ChangeRow | None, ChangeRow], ChangeRow],
 ) -> AsyncIterator[tuple[KeyRange, _Folded]]:
     """Consecutive ranges that make up `keys`, each with one row for every item that changed in the period."""
-    indexed = [(run, await folder.index(run)) for run in await folder.change_runs(manifest, period)]
+    indexed = [(run, await folder.index(run)) for run in runs]
     for part in _ranges([block for _, index in indexed for block in _overlapping(index, keys)], keys):
         folded: _Folded = {}
         for run, index in indexed:

@@ -46,6 +46,8 @@ class Run(msgspec.Struct, frozen=True, omit_defaults=True):
     first: int = 0
     last: int = 0
     level: int = 0
+    rows: int = 0
+    """0 in a run of release 288832b."""
 
 
 class RunList(msgspec.Struct, frozen=True):
@@ -64,12 +66,33 @@ class TableSnapshot(RunList, frozen=True):
     until: int = FOREVER
 
 
-class Cursor(msgspec.Struct, frozen=True):
+class Contents(msgspec.Struct, frozen=True):
+    """The runs that restore a table at `time`: a snapshot's, and those with the changes of `period`."""
+
+    time: int
+    period: Period
+    snapshot: tuple[Run, ...]
+    changes: tuple[Run, ...]
+    items: int | None = None
+    """How many items they add up to, if that was counted."""
+
+    @property
+    def runs(self) -> tuple[Run, ...]:
+        """All of them."""
+        return self.snapshot + self.changes
+
+
+class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
     """A partition's archived changes end at the log `position`. Later ones get times above `through`."""
 
     position: int
     epoch: int
     through: int
+    mark: int = 0
+    """The position of the last change row, or where reading began. With `mark_crc`, it identifies the log's history."""
+    mark_crc: int = 0
+    inherited: bool = False
+    """A fork has not yet compared it with its own log."""
 
 
 class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -88,6 +111,15 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     damaged: tuple[str, ...] = ()
     damaged_at: int = 0
     scrubbed_at: int = 0
+    inherited: bool = False
+    """Some of its objects are only in a parent's folder yet."""
+    name: str = ""
+    """Its object's name. Empty in memory."""
+
+    @property
+    def lists(self) -> tuple[RunList, ...]:
+        """The objects that name its other runs."""
+        return (*self.snapshots, *self.older)
 
     @property
     def through(self) -> int:
@@ -107,7 +139,7 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def size(self) -> int:
         """The stored bytes of its runs."""
-        return sum(each.size for each in (*self.snapshots, *self.older)) + sum(run.size for run in self.runs)
+        return sum(each.size for each in self.lists) + sum(run.size for run in self.runs)
 
     def snapshot_for(self, time: int) -> TableSnapshot | None:
         """The snapshot that restores this time."""

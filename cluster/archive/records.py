@@ -1,4 +1,4 @@
-"""The catalog records that refer to the archive. A backup is a time that the archive must keep restorable."""
+"""The catalog records that refer to the archive, and the documents that describe backups and forks in it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.archive.manifest import Period
+from trizone.cluster.archive.manifest import Contents, Period
+from trizone.cluster.archive.names import claim_of, step_of
 from trizone.cluster.records import RecordKind
 from trizone.dynamo.table import Index, Table, Throughput
 
@@ -17,21 +18,47 @@ OWN: Final = "own"
 """The id of the only `ArchiveRoot`."""
 
 
+class Fork(msgspec.Struct, frozen=True):
+    """Where a history comes from. It inherits the tables whose ids are below `next_table`."""
+
+    parents: tuple[str, ...]
+    """Nearest first."""
+    time: float
+    reason: str
+    next_table: int
+
+
 class ArchiveRoot(msgspec.Struct, frozen=True):
-    """The cluster's folder. Its `name` is random, so a cluster that lost its catalog never prunes its former one."""
+    """The folder of the cluster's history. Its `name` is random, so no other cluster writes it."""
 
     name: str
     location: str = ""
     """The setting `archive` at the last claim."""
     claims: int = 0
+    steps: dict[str, int] = {}
+    """The latest claims, with the number of times that each was renewed."""
+    fork: Fork | None = None
+
+    @property
+    def lineage(self) -> tuple[str, ...]:
+        """This history and those that it inherits from."""
+        return (self.name, *(self.fork.parents if self.fork else ()))
+
+    def lists(self, name: str) -> bool:
+        """Whether one of the latest claims wrote this object, before any renewal that the catalog lacks."""
+        return (step := step_of(name)) is not None and step <= self.steps.get(claim_of(name), -1)
 
 
-class ArchivedPeriod(msgspec.Struct, frozen=True):
+class ArchivedPeriod(msgspec.Struct, frozen=True, omit_defaults=True):
     """A period of a table in the archive."""
 
     root: str
     table: int
     period: Period
+    backup: str = ""
+    """The name of a backup's own manifest. Empty: the table's manifest has the period."""
+    region: str = ""
+    """Set if it is in the archive of another region."""
 
     @classmethod
     def at(cls, root: str, table: int, time: int) -> ArchivedPeriod:
@@ -40,7 +67,7 @@ class ArchivedPeriod(msgspec.Struct, frozen=True):
 
 
 class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A backup. Auto-admin sets `source` and the counts, and `available` once the archive holds that time."""
+    """A backup. Auto-admin sets `source` and the counts, and `available` once it has read the backup back."""
 
     name: str
     table: Table
@@ -53,6 +80,22 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     """Set for a system backup."""
     deleted_by: int = 0
     """The operation id of the one DeleteBackup that succeeds."""
+    exact: bool = False
+    """Whether `items` is the storage nodes' count at exactly its moment."""
+    foreign: bool = False
+    """A cluster restore has listed it here. It stays in the other cluster's folder."""
+
+    def is_of(self, root: ArchiveRoot) -> bool:
+        """Whether this history has made it, or inherits it."""
+        return self.source is not None and self.source.root in root.lineage and not self.foreign
+
+
+class BackupManifest(msgspec.Struct, frozen=True):
+    """All that a backup needs. `id` is that of its record."""
+
+    id: str
+    backup: Backup
+    contents: Contents
 
 
 class ReadingJob(msgspec.Struct, frozen=True):
@@ -67,10 +110,21 @@ class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
     archived: ArchivedPeriod
     definition: Table
     summary: dict[str, str | float | bool] = {}
+    written: tuple[bytes, int] = (b"", 0)
+    """A checkpoint, and the number of items below it."""
 
 
 ROOTS: Final = RecordKind("archive", ArchiveRoot)
 BACKUPS: Final = RecordKind("backup", Backup)
+DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
+"""By the backup's id, from its deletion until the archive has recorded that."""
+RESTORED_FROM: Final = RecordKind("restored-from", float)
+"""By root, when this cluster was restored from another one."""
+
+
+def new_root_name(cluster_id: str, random: bytes) -> str:
+    """The name of a new history. `random` has four bytes."""
+    return f"{cluster_id}-{random.hex()}"
 
 
 def backup_id(table_name: str, created: float, random: bytes) -> str:

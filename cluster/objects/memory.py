@@ -67,6 +67,10 @@ class MemoryObjectStorage:
         self.archive = MemoryObjectStore()
         self.buckets = {name: MemoryObjectStore() for name in buckets}
 
+    def archive_of(self, region: str) -> ObjectStore | None:
+        """All regions share the one archive."""
+        return None if region else self.archive
+
     def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:  # noqa: ARG002
         """The bucket. Raises NoSuchBucketError."""
         if name not in self.buckets:

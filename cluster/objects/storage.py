@@ -7,9 +7,11 @@ from pathlib import Path
 from typing import Protocol
 from urllib.parse import unquote
 
+from msgspec.structs import replace
+
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.objects.store import AccessDeniedError, NoSuchBucketError, ObjectStore, is_valid_key
-from trizone.cluster.settings import Settings
+from trizone.cluster.settings import RouterSettings, Settings
 
 BUCKETS = "buckets"
 """The folder of a local archive that belongs to users. Nothing in it is part of the archive."""
@@ -30,6 +32,10 @@ class ObjectStorage(Protocol):
         """Whether there is a place for buckets."""
         ...
 
+    def archive_of(self, region: str) -> ObjectStore | None:
+        """Another region's archive, if the settings name one; the cluster's own for an empty name."""
+        ...
+
     def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:
         """The bucket that a request names. This call or the store's raise NoSuchBucketError."""
         ...
@@ -42,6 +48,8 @@ class ConfiguredStorage:
         self._settings = settings
         self._folder = archive_folder(settings.archive)
         self._bucket, _, self._prefix = settings.archive.partition("://")[2].partition("/")
+        named = settings.region_archives if isinstance(settings, RouterSettings) else ()
+        self._region_urls = {region: url for region, _, url in (each.partition("=") for each in named)}
         self.has_buckets = bool(settings.s3_endpoint or self._folder)
 
     @cached_property
@@ -51,11 +59,23 @@ class ConfiguredStorage:
             return FolderStore(self._folder, create=True, reserve=self._archive_reserve)
         return self._s3(self._bucket, self._prefix.strip("/")) if self._bucket else None
 
+    def archive_of(self, region: str) -> ObjectStore | None:
+        """The store that `region_archives` names."""
+        return self._region_archives.get(region) if region else self.archive
+
+    @cached_property
+    def _region_archives(self) -> dict[str, ObjectStore | None]:
+        return {
+            region: ConfiguredStorage(replace(self._settings, archive=url)).archive
+            for region, url in self._region_urls.items()
+        }
+
     def bucket(self, name: str, kms_key: str | None = None) -> ObjectStore:
         """A bucket at `s3_endpoint` if that is set, otherwise a folder in the local archive."""
         if "/" in name or not is_valid_key(name) or not self.has_buckets:
             raise NoSuchBucketError("The specified bucket does not exist")
-        if name.lower() == self._bucket.lower():
+        others = (url.split("/")[2] for url in self._region_urls.values() if url.startswith("s3:"))
+        if name.lower() in map(str.lower, (self._bucket, *others)):
             raise AccessDeniedError("Access Denied (the bucket holds the cluster's archive)")
         if self._settings.s3_endpoint or self._folder is None:
             return self._s3(name, kms_key=kms_key)

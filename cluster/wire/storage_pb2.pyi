@@ -223,14 +223,16 @@ class Query(_message.Message):
     def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ...) -> None: ...
 
 class Statistics(_message.Message):
-    __slots__ = ("index_wait", "reader", "archive")
+    __slots__ = ("index_wait", "reader", "archive", "current")
     INDEX_WAIT_FIELD_NUMBER: _ClassVar[int]
     READER_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    CURRENT_FIELD_NUMBER: _ClassVar[int]
     index_wait: IndexWait
     reader: bytes
     archive: ArchiveRead
-    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ..., archive: _Optional[_Union[ArchiveRead, _Mapping]] = ...) -> None: ...
+    current: bool
+    def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ..., archive: _Optional[_Union[ArchiveRead, _Mapping]] = ..., current: bool = ...) -> None: ...
 
 class ArchiveRead(_message.Message):
     __slots__ = ("items_from", "changes", "after", "epoch", "confirmed", "mark", "mark_crc")

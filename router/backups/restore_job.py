@@ -8,20 +8,24 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_at
-from trizone.cluster.archive.records import RESTORE, Restore
+from trizone.cluster.archive.manifest import Contents
+from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore
+from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.tasks import read_ahead
 from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.router.backups.sources import folder_of
 from trizone.router.jobs.bulk_writes import BulkWrite, write_all
 from trizone.router.jobs.new_table import create_table, open_table
-from trizone.router.jobs.run import JobContext, JobRun
+from trizone.router.jobs.run import JobContext, JobFailedError, JobRun
 from trizone.router.jobs.table_scan import fraction_at
 
 RESTORE_MIN_S = 1.0
@@ -41,7 +45,7 @@ async def run_restore(run: JobRun) -> None:
     context, restore = run.context, run.job.details(Restore)
     if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, while_loading(restore.definition))).loading:
         earliest_end = context.clock.boottime() + RESTORE_MIN_S
-        await _fill(run, table, restore)
+        await _fill(run, table, restore.archived)
         await _await_indexes(context, context.table(run.job.table))
         await asyncio.sleep(earliest_end - context.clock.boottime())
         run.advance(1000, 1000, ALL_KEYS.high)
@@ -49,26 +53,50 @@ async def run_restore(run: JobRun) -> None:
     await open_table(run, **{name: getattr(restore.definition, name) for name in _WHILE_LOADING})
 
 
-async def _fill(run: JobRun, table: Table, restore: Restore) -> None:
+async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
     """Another cluster does not know that its folder is read, and may merge objects. Its new manifest names them."""
-    missing = ""
+    folder, missing = folder_of(run.context, source), ""
     while True:
         try:
-            return await _write_items(run, table, restore)
+            contents = await folder.contents(source)
+            written = await _write_items(run, table, folder, contents)
         except ArchiveDamagedError as error:
             if error.name == missing:
                 raise
             missing = error.name
+        except CorruptItem as error:
+            raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
+        else:
+            return await _check_count(run.context, table, written if contents.items is None else contents.items)
 
 
-async def _write_items(run: JobRun, table: Table, restore: Restore) -> None:
-    source, keys = restore.archived, KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
-    async with read_ahead(items_at(folder_of(run.context, source), source.period.last, keys)) as pages:
+async def _write_items(run: JobRun, table: Table, folder: TableFolder, contents: Contents) -> int | None:
+    """Returns how many items the job has written; None if a router of release 288832b has written some."""
+    restore, keys = run.job.details(Restore), KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
+    is_counted, written = restore.written[0] == run.checkpoint, restore.written[1]
+    async with read_ahead(items_at(folder, contents, keys)) as pages:
         async for page in pages:
             rejected = await write_all(run.context, table, [BulkWrite(key, body, size) for key, size, body in page])
             if rejected:
                 raise next(iter(rejected.values()))
-            run.advance(round(1000 * fraction_at(page[-1].key)), 1000, next_key(page[-1].key))
+            checkpoint, written = next_key(page[-1].key), written + len(page)
+            if is_counted:
+                run.job = run.job.with_details(replace(restore, written=(checkpoint, written)))
+            run.advance(round(1000 * fraction_at(page[-1].key)), 1000, checkpoint)
+    return written if is_counted else None
+
+
+async def _check_count(context: JobContext, table: Table, expected: int | None) -> None:
+    """Raise JobFailedError unless the partitions' leaders hold exactly so many items. Older nodes cannot tell."""
+
+    async def count(partition: Partition) -> int:
+        request = storage_pb2.Statistics(current=True)
+        return (await context.executor.call(Call.to(partition, table, request))).statistics.items
+
+    if expected is None or not context.catalog.topology.enabled(Feature.ARCHIVE_HISTORIES):
+        return
+    if (found := sum(await fan_out(context.executor, table.id, count))) != expected:
+        raise JobFailedError(ArchiveDamagedError.code, f"The restored table has {found} items instead of {expected}")
 
 
 async def _await_indexes(context: JobContext, table: Table) -> None:

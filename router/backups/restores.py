@@ -9,9 +9,11 @@ import orjson
 
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore, restore_job_id, restored_table
 from trizone.cluster.jobs import JOBS, Job
+from trizone.cluster.records import CatalogRecord
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import is_being_restored, running_restores
+from trizone.router.backups.other_regions import check_encryption
 from trizone.router.backups.overrides import with_overrides
 from trizone.router.backups.restore_job import while_loading
 from trizone.router.context import RequestContext
@@ -27,30 +29,35 @@ async def start_restore(
     time: float,
     context: RequestContext,
     backup_arn: str = "",
+    region: str = "",
 ) -> bytes:
-    """Create the job and its table, and return the response. An SDK's retry finds the same job. Raises ApiError."""
-    if context.storage is None or context.storage.archive is None:
+    """Create the job and its table, and return the response. An SDK's retry finds the same job.
+
+    `region` is that of `table`, if it is another one. Raises ApiError.
+    """
+    if context.storage is None or context.storage.archive_of(source.region) is None:
         raise validation("This router has no archive: give it the setting archive")
+    if region:
+        check_encryption(body)
     name, now, catalog = body["TargetTableName"], context.clock.wall(), context.catalog
     table_id = str(uuid.UUID(int=context.operation_id(0) << 64 | context.operation_id(1), version=4))
     definition = with_overrides(restored_table(table, name, table_id, now), body, context.region, context.account_id)
     summary: dict[str, str | float | bool] = {
         **({"SourceBackupArn": backup_arn} if backup_arn else {}),
-        "SourceTableArn": table_arn(context.region, context.account_id, table.name),
+        "SourceTableArn": table_arn(region or context.region, context.account_id, table.name),
         "RestoreDateTime": time,
         "RestoreInProgress": True,
     }
     await catalog.refresh()
     job = JOBS.get(catalog.topology.records, restore_job_id(table_id))
     if job is None:
-        _check_free(name, backup_arn, context)
+        _check_free(name, table_id, backup_arn, context)
         new = Job(RESTORE, 0, name, now).with_details(Restore(source, definition, summary))
+        await _create_table(new, restore_job_id(table_id), context)
         job = await catalog.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
-    restore = job.details(Restore)
-    if job.running and not job.table:
-        await _create_table(restore, context)
-    elif not job.table:
+    elif not (job.running or job.table):
         raise _exists(name)
+    restore = job.details(Restore)
     return orjson.dumps({"TableDescription": _description(restore, context)})
 
 
@@ -60,24 +67,26 @@ def restore_summary(table: Table, context: RequestContext) -> dict[str, Any]:
     return {} if job is None else {"RestoreSummary": job.details(Restore).summary}
 
 
-async def _create_table(restore: Restore, context: RequestContext) -> None:
-    """The job would create it too, but may wait for its turn."""
+async def _create_table(job: Job, job_id: str, context: RequestContext) -> None:
+    """The table and its job are one change, so a restore that is refused cannot start later."""
+    restore = job.details(Restore)
     try:
-        await context.catalog.create_table(while_loading(restore.definition))
+        record = CatalogRecord(JOBS.key(job_id), JOBS.encode(job))
+        await context.catalog.create_table(while_loading(restore.definition), record)
     except ApiError as error:
         if error.type == "ResourceInUseException":
             raise _exists(restore.definition.name) from None
         raise
 
 
-def _check_free(name: str, backup_arn: str, context: RequestContext) -> None:
+def _check_free(name: str, table_id: str, backup_arn: str, context: RequestContext) -> None:
     running = running_restores(context)
     for other in running:
         if other.definition.name == name:
             same = f"Table: {name} is already being restored from backup: {backup_arn}"
             used = f"Attempt to change a resource which is still in use: Table: {name} is being used."
             raise ApiError("TableInUseException", same if other.summary.get("SourceBackupArn") == backup_arn else used)
-    if context.catalog.topology.table_named(name) is not None:
+    if (existing := context.catalog.topology.table_named(name)) is not None and existing.table_id != table_id:
         raise _exists(name)
     if is_being_restored(backup_arn, context):
         raise ApiError("BackupInUseException", f"Backup is being used to restore another table: {backup_arn}")

@@ -23,9 +23,9 @@ from trizone.router.jobs.table_scan import RecordPage, fraction_at
 
 def folder_of(context: JobContext, source: ArchivedPeriod) -> TableFolder:
     """Raises JobFailedError on a router without an archive."""
-    if context.storage.archive is None:
-        raise JobFailedError("NotArchived", "A router has no archive: give all routers the setting archive")
-    return TableFolder(context.storage.archive, source.root, source.table)
+    if (store := context.storage.archive_of(source.region)) is None:
+        raise JobFailedError("NotArchived", "A router has no archive: give all routers the same archive settings")
+    return TableFolder(store, source.root, source.table)
 
 
 class ArchivedRecords:
@@ -33,7 +33,7 @@ class ArchivedRecords:
 
     def __init__(self, context: JobContext, source: ArchivedPeriod, selection: storage_pb2.Query) -> None:
         self._folder = folder_of(context, source)
-        self._period = source.period
+        self._source = source
         self._selection = selection
         self._filter = tree.decode_condition(selection.filter) if selection.filter else None
         self._paths = tree.decode_projection(selection.projection) if selection.projection else None
@@ -41,13 +41,13 @@ class ArchivedRecords:
 
     async def items(self, position: bytes) -> AsyncIterator[RecordPage]:
         """The items at the end of the period."""
-        async for page in items_at(self._folder, self._period.last, self._keys(position)):
+        async for page in items_at(self._folder, await self._folder.contents(self._source), self._keys(position)):
             records = [self._projected(item.body) for item in page if self._passes(item.body)]
             yield RecordPage(records, sum(item.size for item in page), next_key(key := page[-1].key), fraction_at(key))
 
     async def changes(self, key_names: Sequence[str], view: str, position: bytes) -> AsyncIterator[RecordPage]:
         """The period's net changes. The filter sees an item's last image."""
-        async for page in changes_in(self._folder, self._period, self._keys(position)):
+        async for page in changes_in(self._folder, self._source.period, self._keys(position)):
             records = [self._change(each, key_names, view) for each in page if self._passes(each.new or each.old)]
             yield RecordPage(records, sum(each.size for each in page), next_key(key := page[-1].key), fraction_at(key))
 

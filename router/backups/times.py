@@ -21,10 +21,9 @@ ROUNDING_S: Final = 0.005
 """The archive rounds times up, so its latest may be just ahead of the clock."""
 
 
-async def restore_source(table: Table, time: float | None, context: RequestContext) -> ArchivedPeriod:
-    """The table at this time, or at its latest restorable one. Raises ApiError."""
+def restore_source(table: Table, time: float | None, window: ArchivedPeriod | None) -> ArchivedPeriod:
+    """The table at this time, or at the latest one of its window. Raises ApiError."""
     _check_enabled(table)
-    window = await recovery_window(table, context)
     if window is None:
         raise ApiError(
             "PointInTimeRecoveryUnavailableException",

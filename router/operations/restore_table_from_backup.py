@@ -6,7 +6,8 @@ import asyncio
 from typing import Any
 
 from trizone.dynamo.errors import ApiError
-from trizone.router.backups.lookup import find_backup
+from trizone.router.backups.lookup import BACKUP_ARN, backup_not_found, find_backup
+from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
@@ -17,10 +18,16 @@ POLL_S = 0.1
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Start a restore with the settings that the backup has recorded."""
+    """Start a restore with the settings that the backup has recorded. The ARN may name another region."""
     arn = body["BackupArn"]
 
     async def run() -> bytes:
+        parts = BACKUP_ARN.fullmatch(arn)
+        if parts and parts["region"] != context.region and parts["account"] == context.account_id:
+            found = await OtherRegion(parts["region"], context).backup(parts["id"])
+            if found is None or found.source is None:
+                raise backup_not_found(arn)
+            return await start_restore(body, found.table, found.source, found.created, context, arn, parts["region"])
         _, backup = await find_backup(arn, context)
         until = context.clock.boottime() + CREATING_WAIT_S
         while not backup.available and context.clock.boottime() < until:

@@ -5,25 +5,35 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.dynamo.errors import validation
+from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
 from trizone.router.backups.times import restore_source
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.tables.continuous_backups import find_backup_source
+from trizone.router.tables.continuous_backups import find_backup_source, recovery_window
 from trizone.router.tables.table_checks import INVALID
-from trizone.router.tables.table_lookup import TABLE_ARN
+from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Start a restore with the source table's current settings."""
+    """Start a restore with the source table's current settings. An ARN may name another region."""
     name, time = _source_name(body, context), body.get("RestoreDateTime")
+    arn = TABLE_ARN.fullmatch(body.get("SourceTableArn", ""))
+    region = arn[1] if arn and arn[1] != context.region else ""
 
     async def run() -> bytes:
         await context.catalog.refresh()
-        table = await find_backup_source(name, context)
-        _check_time_members(body)
-        source = await restore_source(table, time, context)
-        return await start_restore(body, table, source, time or source.period.last / 1000, context)
+        if region:
+            table, window = await OtherRegion(region, context).window(
+                name, own_table_name(name, region, context.account_id), time
+            )
+            _check_time_members(body)
+        else:
+            table = await find_backup_source(name, context)
+            _check_time_members(body)
+            window = await recovery_window(table, context)
+        source = restore_source(table, time, window)
+        return await start_restore(body, table, source, time or source.period.last / 1000, context, region=region)
 
     return Work(run)
 

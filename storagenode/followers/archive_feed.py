@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.pace import LoadDetector
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.followers.feed import Consumer, Feed
@@ -18,7 +20,7 @@ from trizone.storagenode.followers.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.state.archive_reads import change_slice, item_slice
+from trizone.storagenode.state.archive_reads import change_slice, continues, item_slice
 from trizone.storagenode.state.change_readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.change_slices import has_change
 from trizone.storagenode.state.index_commands import encode_read
@@ -30,15 +32,23 @@ STALLED_S: Final = 30.0
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
 CHECKPOINT_S: Final = 1.0
+BUSY_REQUESTS: Final = 500
+"""From this many requests of clients a second on, snapshots slow down."""
 
 _log = logging.getLogger(__name__)
 
 
 class ArchiveFeeds:
-    """Serves the archiver on one node. `short_nodes` are the peers that are short of space."""
+    """Serves the archiver on one node. `short_nodes` are the peers that are short of space; `requests` counts all."""
 
     def __init__(
-        self, loop: ReaderLoop, clock: Clock, settings: StorageNodeSettings, space: DiskSpace, short_nodes: set[int]
+        self,
+        loop: ReaderLoop,
+        clock: Clock,
+        settings: StorageNodeSettings,
+        space: DiskSpace,
+        short_nodes: set[int],
+        requests: Callable[[], int],
     ) -> None:
         self.loop = loop
         self.clock = clock
@@ -46,10 +56,13 @@ class ArchiveFeeds:
         self._settings = settings
         self._space = space
         self._short_nodes = short_nodes
+        self._requests = 0
+        self._is_busy = LoadDetector(clock, lambda: requests() - self._requests, BUSY_REQUESTS)
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
         """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem."""
+        self._requests += 1
         feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
         if not isinstance(feed, ArchiveFeed):
             responder.refuse(hosted.not_serving())
@@ -57,6 +70,7 @@ class ArchiveFeeds:
         applied = hosted.partition.applied
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from)
+            rows.busy = self._is_busy()
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -82,6 +96,7 @@ class ArchiveFeed(Feed):
         super().__init__(hosted, reader)
         self._feeds = feeds
         self._confirmed = reader.position
+        self._served = -1  # the position of the last reply
         self._awaited = (0, 0.0)  # a position, and since when it is unconfirmed
         self._measured: deque[tuple[int, int]] = deque()  # the last position and the bytes of each slice
 
@@ -93,13 +108,22 @@ class ArchiveFeed(Feed):
     def read(self, request: storage_pb2.ArchiveRead) -> storage_pb2.ArchiveRows:
         """Take the archiver's confirmation, and return its next changes."""
         applied = self.hosted.partition.applied
+        has_lost_entries = applied.epoch - request.epoch > AHEAD // 2  # an unsafe recovery reuses positions
+        is_gap = request.after < self.reader.position or has_lost_entries
+        if not (is_gap or request.after == self._served or self._continues(request)):
+            return storage_pb2.ArchiveRows(gap=True, diverged=True)
         if self.confirmed < (confirmed := min(request.confirmed, applied.position)):
             self._confirmed = confirmed
             self._feeds.loop.wake(self.hosted)
-        has_lost_entries = applied.epoch - request.epoch > AHEAD // 2  # an unsafe recovery reuses positions
-        if request.after < self.reader.position or has_lost_entries:
+        if is_gap:
             return storage_pb2.ArchiveRows(gap=True)
-        return change_slice(self.hosted.store, request.after)
+        rows = change_slice(self.hosted.store, request.after)
+        self._served = rows.position
+        return rows
+
+    def _continues(self, cursor: storage_pb2.ArchiveRead) -> bool:
+        is_ahead = cursor.after > self.hosted.partition.applied.position
+        return not is_ahead and continues(self.hosted.store, cursor, self.reader.position)
 
     def send(self) -> None:
         """Give up the backlog if it has grown too large."""

@@ -72,10 +72,12 @@ class ReadHandler:
     def _statistics(self, hosted: HostedReplica, request: storage_pb2.Statistics, responder: Responder) -> None:
         if request.HasField("archive"):
             self._archive.handle(hosted, request.archive, responder)
-        elif not (request.reader or request.HasField("index_wait")):
+        elif not (request.reader or request.current or request.HasField("index_wait")):
             responder.statistics(hosted.partition.statistics())
         elif not hosted.may_read():
             responder.refuse(hosted.not_serving())
+        elif request.current:
+            responder.statistics(hosted.partition.statistics())
         elif request.reader:
             position = hosted.partition.readers.positions.get(request.reader, 0)
             responder.statistics(storage_pb2.StatisticsReply(reader_position=position))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -18,11 +19,16 @@ from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.catalog import Catalog, Counters, first_change
 from trizone.autoadmin.member import NotLeader
 from trizone.cluster.archive.manifest import TableManifest
+from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
+from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
+from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.topology import Topology
 from trizone.storagenode.storage import layout
 
 TABLE = "orders"
@@ -33,7 +39,9 @@ DAY_S = 86_400
 def _short_waits(monkeypatch):
     monkeypatch.setattr("trizone.storagenode.followers.reader_loop.TICK_SECONDS", 1.0)
     monkeypatch.setattr("trizone.storagenode.followers.archive_feed.STALLED_S", 2.0)
-    monkeypatch.setattr("trizone.autoadmin.archive.upkeep.SWEEP_S", 1.0)
+    monkeypatch.setattr("trizone.autoadmin.archive.sweep.SWEEP_S", 1.0)
+    monkeypatch.setattr("trizone.autoadmin.archive.context.SHORT_GRACE_S", 1.0)
+    monkeypatch.setattr("trizone.autoadmin.archive.table_archiver.SETTLE_S", 1.0)
     monkeypatch.setattr("tests.simulation.client.PATIENCE", (20, 20))
 
 
@@ -177,7 +185,7 @@ def test_what_no_window_or_backup_needs_is_deleted():
             world.clock.skew += DAY_S
             await world.put(key)
             times.append(await world.moment())
-            await asyncio.sleep(1)
+            await asyncio.sleep(3)
             counts.append(len(world.objects()))
         assert counts[0] < counts[-3] == counts[-1]
         assert await world.restored(times[-2]) == "abcdefg"
@@ -189,7 +197,10 @@ def test_what_no_window_or_backup_needs_is_deleted():
         (last,) = await world.call("ListBackups", BackupType="ALL")
         assert await world.restored(last["BackupArn"]) == "abcdefgh"
         world.clock.skew += DAY_S
-        await world.until(lambda: not any("/data/" in key or "/manifests/" in key for key in world.store.objects))
+        await asyncio.sleep(5)
+        assert (await world.call("ListBackups", BackupType="ALL"), bool(world.objects())) == ([], True)
+        world.clock.skew += DAY_S
+        await world.until(lambda: all(key.count("/") < 4 for key in world.store.objects))
 
     run(story)
 
@@ -319,16 +330,44 @@ def test_an_upload_that_arrives_damaged_is_repeated_and_a_restore_waits_for_its_
     run(story)
 
 
+class _Member:
+    """As much of `Control` as a claim uses."""
+
+    def __init__(self, shared):
+        self.shared, self.newest = shared, True
+
+    @property
+    def topology(self):
+        return self.shared.catalog.topology
+
+    async def change(self, make):
+        self.shared.catalog = self.shared.catalog.after(make(self.shared.catalog))
+        return self.topology
+
+    async def writer(self, store):
+        root = ROOTS.get(self.topology.records, OWN) or ArchiveRoot("root")
+        claim = FolderClaim(store, self, SimulatedClock(), root)
+        await claim.take("", SeededRandom(1))
+        writer = TableWriter(claim, 7, lambda: 0)
+        await writer.open()
+        return writer
+
+
 async def test_the_late_manifest_of_a_deposed_leader_does_not_count():
-    store, leader = MemoryObjectStore(), 1
-    store.objects["clusters/root/marker"] = b""
-    old, new = (TableWriter(FolderClaim(store, "root", (1, at), lambda at=at: leader == at), 7) for at in (1, 2))
+    async def late_put(key, data):
+        del store.put
+        deposed.newest = False
+        late.append(await _Member(shared).writer(store))
+        await store.put(key, data)
+
+    store, late = MemoryObjectStore(), []
+    shared = SimpleNamespace(catalog=Catalog(Topology("c"), Counters()).after(first_change("c", SUPPORTED_LEVEL)))
+    old = await (deposed := _Member(shared)).writer(store)
     await old.save(TableManifest(clock=1))
-    leader = 2
-    await new.open()
+    store.put = late_put
     with pytest.raises(NotLeader):
         await old.save(TableManifest(clock=2))
-    assert old.saved == await new.folder.manifest() == TableManifest(clock=1)
+    assert old.saved == await late[0].folder.manifest() == TableManifest(clock=1)
 
 
 def test_confirming_changes_before_their_upload_is_found(monkeypatch):
@@ -394,9 +433,11 @@ def test_the_objects_of_a_backup_stay_while_its_manifest_is_missing():
         await world.back_up()
         await asyncio.sleep(3)
         objects = world.objects()
-        world.store.objects = {key: data for key, data in world.store.objects.items() if "/manifests/" not in key}
+        world.store.objects = {key: data for key, data in world.store.objects.items() if "/backups/" not in key}
         await world.restart_admin(world.store)
         assert "lacks some of its backups" in str(world.admin.archive.status())
+        world.clock.skew += 2 * DAY_S
+        await asyncio.sleep(5)
         assert world.objects() == objects != set()
 
     run(story)

@@ -1,1 +1,1 @@
-"""`trizone cluster backup` and `trizone cluster restore`."""
+"""`trizone cluster backup`, `trizone cluster restore` and `trizone archive verify`."""

@@ -5,19 +5,56 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from trizone.admin_calls import AdminConnection
-from trizone.cluster.archive.catalog_copy import CATALOGS, CatalogCopy
+from trizone.cluster.archive.catalog_copy import (
+    CATALOGS,
+    LATEST,
+    CatalogCopy,
+    latest_keys,
+    latest_roots,
+    read_catalog,
+    read_latest,
+)
 from trizone.cluster.archive.client import ArchiveClient
-from trizone.cluster.archive.encoding import decode_document
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS, root_prefix
+from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.storage import ConfiguredStorage
-from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError
+from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster.settings import Settings
+from trizone.cluster.topology import Topology
 from trizone.errors import CommandError
 
 POLL_S = 0.2
+
+
+class CatalogFile(NamedTuple):
+    """A cluster backup, or a history's latest state. `copy` is None if it cannot be read."""
+
+    key: str
+    name: str
+    root: str
+    copy: CatalogCopy | None
+
+    @property
+    def is_latest(self) -> bool:
+        """Whether auto-admin keeps it current."""
+        return self.name.startswith(LATEST)
+
+    @property
+    def full_name(self) -> str:
+        """A name that no other cluster's backup has."""
+        return self.name if self.is_latest or not self.root else f"{self.root}/{self.name}"
+
+    def readable(self) -> CatalogCopy:
+        """The copy."""
+        if self.copy is None:
+            raise CommandError(f"{ArchiveDamagedError(self.key)}; see trizone cluster backup --list.", code=1)
+        return self.copy
 
 
 @contextlib.contextmanager
@@ -42,20 +79,74 @@ async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveC
     return client
 
 
-async def copy_names(store: ObjectStore) -> list[str]:
-    """The names of the cluster backups and of each cluster's latest state."""
-    names = [each.key.removeprefix(CATALOGS) async for each in store.list(CATALOGS)]
-    return sorted(name for name in names if not name.startswith("."))
+def own_root(topology: Topology) -> str:
+    """The cluster's history; "" before it has used the archive."""
+    return root.name if (root := ROOTS.get(topology.records, OWN)) else ""
 
 
-async def read_copy(store: ObjectStore, name: str) -> CatalogCopy:
-    """The copy of this name."""
-    try:
-        return decode_document(CATALOGS + name, await store.get(CATALOGS + name), CatalogCopy)
-    except NoSuchKeyError:
-        raise CommandError(f"The archive has no backup {name}; see trizone cluster backup --list.", code=1) from None
+async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
+    """All cluster backups, or those of every cluster with this name. Those that cannot be read may be stray files."""
+    entries = []
+    for key in sorted([each.key async for each in store.list(CATALOGS)]):
+        root, _, found = key.removeprefix(CATALOGS).rpartition("/")
+        if CLUSTER_BACKUP.fullmatch(found) and not found.startswith(LATEST) and name in ("", found):
+            try:
+                copy = await read_catalog(store, key)
+            except ArchiveDamagedError:
+                entries.append(CatalogFile(key, found, root, None))
+            else:
+                entries += [CatalogFile(key, found, copy.root, copy)] if root in ("", copy.root) else []
+    return entries
+
+
+async def latest_states(store: ObjectStore, *, search: bool = False) -> list[CatalogFile]:
+    """`search` also finds the histories that have lost their file in catalogs/. It lists the whole archive."""
+    roots = set(await latest_roots(store))
+    if search:
+        roots |= {each.key.split("/")[1] async for each in store.list(CLUSTERS) if each.key.count("/") > 1}
+    entries = [await latest_state(store, root) for root in sorted(roots)]
+    return [each for each in entries if each.copy is not None or await has_folder(store, each.root)]
+
+
+async def latest_state(store: ObjectStore, root: str) -> CatalogFile:
+    """That of one history."""
+    copy = None
+    with contextlib.suppress(ArchiveDamagedError):
+        copy = await read_latest(store, root)
+    return CatalogFile(latest_keys(root)[0], LATEST + root, root, copy)
+
+
+async def has_folder(store: ObjectStore, root: str) -> bool:
+    """Whether the archive has the history's marker."""
+    return bool(root) and bool([each async for each in store.list(f"{root_prefix(root)}marker")])
+
+
+async def find_entry(store: ObjectStore, name: str, own: str) -> CatalogFile:
+    """By NAME or CLUSTER/NAME. A plain name means the backup of the history `own`, or else the only one."""
+    root, _, short = name.rpartition("/")
+    if short.startswith(LATEST):
+        entry = await latest_state(store, short.removeprefix(LATEST))
+        found = [entry] if entry.copy is not None or await has_folder(store, entry.root) else []
+    else:
+        found = [each for each in await cluster_backups(store, short) if root in ("", each.root)]
+    found = [each for each in found if each.root == own] or found
+    if not found:
+        raise CommandError(f"The archive has no backup {name}; see trizone cluster backup --list.", code=1)
+    if len({each.copy.time if each.copy else each.root for each in found}) > 1:  # a fork has copies of its parent's
+        choices = ", ".join(each.full_name for each in found)
+        raise CommandError(f"Several clusters have a backup {name}; name one of {choices}.", code=1)
+    return found[0] if len(found) == 1 else await _with_folder(store, found)
+
+
+async def _with_folder(store: ObjectStore, equal: list[CatalogFile]) -> CatalogFile:
+    return next(iter([each for each in equal if await has_folder(store, each.root)]), equal[0])
 
 
 def shown_time(seconds: float) -> str:
     """A time for people."""
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
+
+
+def exact_time(milliseconds: int) -> str:
+    """A time of the archive, as --time takes it."""
+    return f"{shown_time(milliseconds // 1000).removesuffix(' UTC')}.{milliseconds % 1000:03d} UTC"

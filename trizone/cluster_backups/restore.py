@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 import uuid
+from collections import Counter
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -14,10 +14,18 @@ from msgspec.structs import replace
 
 from trizone.admin_calls import AdminConnection
 from trizone.cluster.admin_client import raise_for_error
-from trizone.cluster.archive.catalog_copy import LATEST, CatalogCopy, copy_of
+from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.records import BACKUPS, RESTORE, ArchivedPeriod, Restore, restore_job_id, restored_table
+from trizone.cluster.archive.records import (
+    BACKUPS,
+    RESTORE,
+    RESTORED_FROM,
+    ArchivedPeriod,
+    Backup,
+    Restore,
+    restore_job_id,
+    restored_table,
+)
 from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.random_source import SystemRandom
@@ -25,7 +33,17 @@ from trizone.cluster.sealing import SealError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import admin_pb2
-from trizone.cluster_backups.copies import POLL_S, checked_client, copy_names, read_copy, shown_time
+from trizone.cluster_backups.copies import (
+    POLL_S,
+    CatalogFile,
+    checked_client,
+    exact_time,
+    find_entry,
+    latest_states,
+    own_root,
+    shown_time,
+)
+from trizone.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.user import User, encode_user
 from trizone.errors import CommandError
@@ -35,6 +53,8 @@ from trizone.users import key_file_of, keyring_at
 
 T = TypeVar("T")
 JOBS_AT_ONCE = 32
+_FAILED = "could not be restored"
+_EARLIER = "went back to an earlier time, because the archive is damaged"
 _KEPT = (
     *("ttl_attribute", "recovery_days", "deletion_protection", "table_class", "throttling", "tags"),
     *("resource_policy", "policy_revision", "warm_read", "warm_write"),
@@ -49,43 +69,73 @@ class Keys(NamedTuple):
     drop: bool
 
 
+class _Plan(NamedTuple):
+    """One table's restore. `history` is set if damage may lead to an earlier moment."""
+
+    definition: Table
+    choice: Choice
+    history: TablePast | None
+
+
 async def restore_cluster(
-    admin: AdminConnection, store: ObjectStore, settings: RouterSettings, name: str | None, keys: Keys
+    admin: AdminConnection,
+    store: ObjectStore,
+    settings: RouterSettings,
+    name: str | None,
+    keys: Keys,
+    at: int | None = None,
 ) -> None:
-    """Return once all tables are ACTIVE. Raises CommandError, after restoring the others if a table is missing."""
+    """Return once all tables are ACTIVE. `at` is a time in milliseconds.
+
+    Raises CommandError, after restoring the others if a table is missing or damaged.
+    """
     await checked_client(admin, store)
     topology = await admin.topology()
-    name = name or await _only_former_cluster(store, topology)
-    copy = await read_copy(store, name)
-    users = _resealed(copy.users, settings, keys)
-    restores, missing = [], []
-    for table in copy.tables:
-        table_id = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{name}/{table.table_id}"))
-        if (source := await _source(store, copy, table)) is None:
-            missing.append(table.name)
-        elif _is_needed(topology, table.name, table_id):
-            summary = {"RestoreDateTime": source.period.last / 1000, "RestoreInProgress": True}
-            restores.append(Restore(source, _definition(table, table_id, settings.region), {**summary}))
+    own = own_root(topology)
+    entry = await (find_entry(store, name, own) if name else _only_former_cluster(store, own))
+    copy, backups = entry.readable(), await backups_of(store, entry.readable())
+    if at is not None and not entry.is_latest:
+        raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
+    users, tables = _resealed(copy.users, settings, keys), _tables_at(copy, at)
+    plans = []
+    for table in tables:
+        table_id = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{entry.name}/{table.table_id}{'' if at is None else f'/{at}'}"))
+        if _is_needed(topology, table.name, table_id):
+            history = TablePast(store, copy.root, table, backups, at) if entry.is_latest else None
+            key = copy.table_backups.get(table.name, "")
+            choice = await (history.choose(read_data=False) if history else backup_choice(store, copy.backups[key]))
+            plans.append(_Plan(_definition(table, table_id, settings.region), choice, None if at else history))
     await _add_users(admin, topology, users)
-    await _add_backups(admin, store, copy)
-    failed = await _run_jobs(admin, restores)
-    for table_name in missing:
-        print(f"{table_name}: not restored, because the archive has no intact backup or recovery window of it")
-    if failed or missing:
-        raise CommandError(f"{counted(failed + len(missing), 'table')} could not be restored.", code=1)
-    print(f"The cluster has the {counted(len(copy.tables), 'table')} and {counted(len(users), 'user')} of {name}.")
+    await _add_backups(admin, store, backups, own)
+    if copy.root not in ("", own):
+        await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, time.time()))
+    outcomes = await _run_jobs(admin, plans)
+    if faults := [f"{counted(count, 'table')} {text}." for text, count in outcomes.items() if text]:
+        raise CommandError(" ".join(faults), code=1)
+    print(f"The cluster has the {counted(len(tables), 'table')} and {counted(len(users), 'user')} of {entry.name}.")
 
 
-async def _only_former_cluster(store: ObjectStore, topology: Topology) -> str:
-    own = LATEST + copy_of(topology, 0).root
-    names = [name for name in await copy_names(store) if name.startswith(LATEST) and name != own]
-    if len(names) != 1:
+async def _only_former_cluster(store: ObjectStore, own: str) -> CatalogFile:
+    others = [each for each in await latest_states(store) if each.root != own]
+    others = others or [each for each in await latest_states(store, search=True) if each.root != own]
+    if len(others) != 1:
+        listed = "".join(f"\n  {each.name}, written {shown_time(each.copy.time)}" for each in others if each.copy)
         raise CommandError(
-            f"The archive holds {counted(len(names), 'other cluster')}: check the setting archive, and name one of the "
-            "entries of trizone cluster backup --list.",
+            f"The archive holds {counted(len(others), 'other cluster')}: check the setting archive, and name one of "
+            f"the entries of trizone cluster backup --list.{listed}",
             code=1,
         )
-    return names[0]
+    return others[0]
+
+
+def _tables_at(copy: CatalogCopy, at: int | None) -> list[Table]:
+    tables = [table for table in copy.tables if at is None or table.created * 1000 <= at]
+    if copy.tables and not tables:
+        raise CommandError("Every table was created after that time; nothing was restored.", code=1)
+    for table in copy.tables if len(tables) < len(copy.tables) else ():
+        if table not in tables:
+            print(f"{table.name}: left out, because it was created after that time")
+    return tables
 
 
 def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> list[User]:
@@ -108,17 +158,6 @@ def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> 
         replace(user, keys=tuple(replace(key, secret=new.seal(secrets[key.id], key.id, random)) for key in user.keys))
         for user in users
     ]
-
-
-async def _source(store: ObjectStore, copy: CatalogCopy, table: Table) -> ArchivedPeriod | None:
-    """The table in the cluster backup, or else at the last time that the archive holds."""
-    with contextlib.suppress(ArchiveDamagedError):
-        manifest = await TableFolder(store, copy.root, table.id).manifest()
-        key = copy.table_backups.get(table.name)
-        source = ArchivedPeriod.at(copy.root, table.id, manifest.latest) if key is None else copy.backups[key].source
-        if source is not None and manifest.covers(source.period):
-            return source
-    return None
 
 
 def _is_needed(topology: Topology, name: str, table_id: str) -> bool:
@@ -148,13 +187,18 @@ async def _add_users(admin: AdminConnection, topology: Topology, users: list[Use
             print(f"user {user.name}: not restored, because this cluster has its own")
 
 
-async def _add_backups(admin: AdminConnection, store: ObjectStore, copy: CatalogCopy) -> None:
-    """List the former cluster's backups here, unless it has deleted them since."""
-    for key, backup in copy.backups.items():
-        with contextlib.suppress(ArchiveDamagedError):
-            source = backup.source
-            if source and (await TableFolder(store, source.root, source.table).manifest()).covers(source.period):
-                await admin.records.change(BACKUPS, key, partial(_unless_stored, backup))
+async def _add_backups(admin: AdminConnection, store: ObjectStore, backups: dict[str, Backup], own: str) -> None:
+    """List the former cluster's backups here, unless they are gone or damaged."""
+    listed = BACKUPS.all((await admin.topology()).records)
+    for key, backup in backups.items():
+        if key in listed:
+            continue
+        if (source := (await backup_choice(store, backup)).source) is None:
+            print(f"backup {key}: not listed, because the archive does not hold all of it")
+        else:
+            await admin.records.change(
+                BACKUPS, key, partial(_unless_stored, replace(backup, foreign=source.root != own))
+            )
 
 
 def _unless_stored(new: T, stored: T | None) -> T:
@@ -165,21 +209,48 @@ def _unless_started(new: Job, stored: Job | None) -> Job:
     return stored if stored is not None and (stored.running or stored.started == new.started) else new
 
 
-async def _run_jobs(admin: AdminConnection, waiting: list[Restore]) -> int:
-    """Print each table's outcome, and return the number of failures."""
-    running: list[str] = []
-    failed = 0
+async def _run_jobs(admin: AdminConnection, waiting: list[_Plan]) -> Counter[str]:
+    """Print each table's outcome, and count them by what went wrong."""
+    running: dict[str, _Plan] = {}
+    outcomes: Counter[str] = Counter()
     while waiting or running:
         while waiting and len(running) < JOBS_AT_ONCE:
-            restore = waiting.pop(0)
-            running.append(restore_job_id(restore.definition.table_id))
-            new = Job(RESTORE, 0, restore.definition.name, time.time()).with_details(restore)
-            await admin.records.change(JOBS, running[-1], partial(_unless_started, new))
+            plan = waiting.pop(0)
+            if plan.choice.source is None:
+                print(f"{plan.definition.name}: not restored, because {plan.choice.problem}", flush=True)
+                outcomes[_FAILED] += 1
+            else:
+                running[await _start_job(admin, plan.definition, plan.choice.source)] = plan
         await asyncio.sleep(POLL_S)
         jobs = JOBS.all((await admin.topology()).records)
-        for job in (jobs[key] for key in running if not jobs[key].running):
-            failed += job.state != "COMPLETED"
-            as_of = shown_time(job.details(Restore).archived.period.last / 1000)
-            print(f"{job.subject}: {f'restored as of {as_of}' if job.state == 'COMPLETED' else job.note}", flush=True)
-        running = [key for key in running if jobs[key].running]
-    return failed
+        for key in [key for key in running if not jobs[key].running]:
+            plan = running.pop(key)
+            if (earlier := await _fallback(plan, jobs[key])) is not None:
+                waiting.append(earlier)
+            else:
+                outcomes[_show_outcome(plan, jobs[key])] += 1
+    return outcomes
+
+
+async def _start_job(admin: AdminConnection, definition: Table, source: ArchivedPeriod) -> str:
+    restore = Restore(source, definition, {"RestoreDateTime": source.period.last / 1000, "RestoreInProgress": True})
+    new = Job(RESTORE, 0, definition.name, time.time()).with_details(restore)
+    await admin.records.change(JOBS, key := restore_job_id(definition.table_id), partial(_unless_started, new))
+    return key
+
+
+async def _fallback(plan: _Plan, job: Job) -> _Plan | None:
+    """After a job has met damage, read the objects here. Only damage that this confirms leads to another moment."""
+    if plan.history is None or not job.note.startswith(ArchiveDamagedError.code):
+        return None
+    choice = await plan.history.choose(read_data=True)
+    return None if choice.source in (None, job.details(Restore).archived) else plan._replace(choice=choice)
+
+
+def _show_outcome(plan: _Plan, job: Job) -> str:
+    if job.state != "COMPLETED":
+        print(f"{job.subject}: {job.note}", flush=True)
+        return _FAILED
+    damage = plan.choice.problem and f", its last intact time, because {plan.choice.problem}"
+    print(f"{job.subject}: restored as of {exact_time(job.details(Restore).archived.period.last)}{damage}", flush=True)
+    return damage and _EARLIER

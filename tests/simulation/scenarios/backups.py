@@ -32,7 +32,8 @@ SMALL = {
     "cluster.archive.history.RANGE_BYTES": 8_000,
     "cluster.archive.history.PAGE_ROWS": 7,
     "autoadmin.archive.writer.LISTED_RUNS": 3,
-    "autoadmin.archive.upkeep.SWEEP_S": 1.0,
+    "autoadmin.archive.sweep.SWEEP_S": 1.0,
+    "autoadmin.archive.table_archiver.SETTLE_S": 1.0,
     "storagenode.state.archive_reads.SLICE_ITEMS": 4,
     "storagenode.state.change_slices.SLICE_ITEMS": 16,
 }

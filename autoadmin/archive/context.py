@@ -1,0 +1,99 @@
+"""What the tasks of all tables share."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable
+from typing import Final
+
+from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.executor import Control
+from trizone.cluster.clock import Clock
+from trizone.cluster.pace import Pace
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.settings import AutoAdminSettings
+
+TABLES_AT_ONCE: Final = 8
+SLOW_TABLES_MAX: Final = 24
+SLOW_S: Final = 2.0
+SHORT_GRACE_S = 60.0
+SHORT_OF_SPACE_S: Final = 600.0
+"""How long the archive counts as short of space after it has refused an object."""
+
+
+class Turns:
+    """Bounds how many tables work at once, and with that their memory: a step holds a few runs at most.
+
+    A slow step is not given up, because that would only repeat it. It lets another table begin instead.
+    """
+
+    def __init__(self) -> None:
+        self._free = asyncio.Semaphore(TABLES_AT_ONCE)
+        self._slow = 0
+
+    @contextlib.asynccontextmanager
+    async def take(self) -> AsyncIterator[None]:
+        """One step of a table."""
+        is_slow = False
+
+        def make_room() -> None:
+            nonlocal is_slow
+            if is_slow := self._slow < SLOW_TABLES_MAX:
+                self._slow += 1
+                self._free.release()
+
+        await self._free.acquire()
+        timer = asyncio.get_running_loop().call_later(SLOW_S, make_room)
+        try:
+            yield
+        finally:
+            timer.cancel()
+            if is_slow:
+                self._slow -= 1
+            else:
+                self._free.release()
+
+
+class ArchiverContext:
+    """For one term of leadership. `needs` is by table id."""
+
+    def __init__(
+        self,
+        control: Control,
+        calls: Executor,
+        clock: Clock,
+        settings: AutoAdminSettings,
+        needs: Callable[[], dict[int, Needs]],
+    ) -> None:
+        self.control = control
+        self.calls = calls
+        self.clock = clock
+        self.settings = settings
+        self.needs = needs
+        self.turns = Turns()
+        self.full_at = float("-inf")
+        self.is_short_of_space = False
+        self._yields = False
+        self._pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False, lambda: self._yields)
+
+    async def pace(self, size: int, *, busy: bool = False) -> None:
+        """Wait after so many bytes of bulk work; longer if they came from a node that is `busy` with clients."""
+        self._yields = busy
+        await self._pace.take(size)
+
+    def look_at_space(self) -> None:
+        """Update `is_short_of_space`. A folder may be on the disk of a storage node."""
+        is_full = self.clock.boottime() - self.full_at < SHORT_OF_SPACE_S
+        is_folder = self.settings.archive.startswith("file:")
+        self.is_short_of_space = is_full or (is_folder and bool(self.control.view.short_of_space()))
+
+    @property
+    def grace_s(self) -> float:
+        """How long retired objects stay."""
+        period = self.settings.archive_grace_period
+        return min(period, SHORT_GRACE_S) if self.is_short_of_space else period
+
+    def now_ms(self) -> int:
+        """The time of day."""
+        return int(self.clock.wall() * 1000)

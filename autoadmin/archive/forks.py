@@ -1,0 +1,80 @@
+"""Starts a new history, and finds what it inherits. It only reads the folders of its parents."""
+
+from __future__ import annotations
+
+import contextlib
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.archive.claim import FolderClaim
+from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.record_changes import with_records
+from trizone.cluster.archive import names
+from trizone.cluster.archive.catalog_copy import (
+    CATALOGS,
+    LATEST,
+    RETIRED_CATALOGS,
+    cluster_backup_key,
+    read_catalog,
+)
+from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
+from trizone.cluster.archive.folder import TableFolder, decode_manifest, names_in
+from trizone.cluster.archive.manifest import TableManifest
+from trizone.cluster.archive.names import Retired
+from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, Fork, new_root_name
+from trizone.cluster.objects.store import NoSuchKeyError
+from trizone.cluster.topology import Topology
+
+
+def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: bytes) -> CatalogChange | None:
+    """The catalog with a folder of its own, unless it has left `parent` already."""
+    root = ROOTS.get(catalog.topology.records, OWN)
+    if root is None or root.name != parent:
+        return None
+    fork = Fork(root.lineage, now, reason, catalog.counters.table)
+    new = ArchiveRoot(new_root_name(catalog.topology.cluster_id, random), root.location, 0, root.steps, fork)
+    return with_records(catalog, ROOTS, {OWN: new})
+
+
+async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
+    """The last manifest that this history wrote before it forked, if that still exists. Raises ObjectStoreError."""
+    for parent in claim.fork.parents if claim.fork and table < claim.fork.next_table else ():
+        folder = TableFolder(claim.store, parent, table)
+        stored = [
+            (name, folder.manifests + name) for name in await names_in(claim.store, folder.manifests, names.OBJECT)
+        ]
+        stored += [(each.name, f"{folder.retired}{each}") for each in await folder.retirements()]
+        for name, key in sorted(stored, reverse=True):
+            if names.OBJECT.fullmatch(name) and claim.inherits(name):
+                with contextlib.suppress(ArchiveDamagedError, NoSuchKeyError):
+                    found = decode_manifest(key, name, await claim.store.get(key))
+                    cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
+                    return replace(found, cursors=cursors, inherited=True)
+    return TableManifest()
+
+
+async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> None:
+    """Copy the parents' cluster backups whose tables' backups are all in the catalog. Raises as the claim does."""
+    parents, store = claim.fork.parents if claim.fork else (), claim.store
+    if not parents:
+        return
+    keys = {each.key: each.key.rpartition("/")[2] async for each in store.list(CATALOGS)}
+    own = {name for key, name in keys.items() if key == cluster_backup_key(claim.root, name)}
+    for parent in parents:
+        prefix = names.root_prefix(parent) + RETIRED_CATALOGS
+        keys |= {prefix + name: Retired.parse(name).name for name in await names_in(store, prefix, names.RETIRED)}
+    backups = {key for key, backup in BACKUPS.all(topology.records).items() if not backup.foreign}
+    for key, name in keys.items():
+        if name in own or name.startswith(LATEST) or not names.CLUSTER_BACKUP.fullmatch(name):
+            continue
+        with contextlib.suppress(ArchiveDamagedError):
+            copy = await read_catalog(store, key)
+            if copy.root in parents and copy.table_backups and backups >= set(copy.table_backups.values()):
+                moved = {
+                    backup_id: replace(backup, source=replace(backup.source, root=claim.root))
+                    for backup_id, backup in copy.backups.items()
+                    if backup.source is not None and backup.source.root in parents and backup_id in backups
+                }
+                copy = replace(copy, root=claim.root, backups=copy.backups | moved)
+                await claim.put(cluster_backup_key(claim.root, name), encode_document(copy))
+                own.add(name)

@@ -1,0 +1,190 @@
+"""Deletes one table's objects that nothing names any more.
+
+Objects are named by the last two manifests, by each backup's manifest, and by retired manifests. A backup counts until
+the grace period after its recorded deletion has passed, whether the catalog lists it or not.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.archive.writer import TableWriter
+from trizone.cluster.archive import names
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.folder import decode_manifest, names_in
+from trizone.cluster.archive.manifest import Run, TableManifest
+from trizone.cluster.archive.names import Retired
+from trizone.cluster.objects.store import NoSuchKeyError
+
+SWEEP_S = 60.0
+SWEEP_S_PER_OBJECT: Final = 0.1
+"""A sweep lists all of the table's objects, so large tables are swept less often."""
+DELETES_PER_STEP: Final = 32
+
+
+@dataclass
+class _Named:
+    """The objects that must stay. All names up to `floor` do, because a damaged document may name them."""
+
+    needed: set[str] = field(default_factory=set)
+    retired: set[str] = field(default_factory=set)
+    floor: str = ""
+    backup_sizes: dict[str, int] = field(default_factory=dict)
+
+
+class Sweeper:
+    """Every coroutine raises as the claim does. An object goes once nothing has named it for half of `SWEEP_S`."""
+
+    def __init__(self, writer: TableWriter, context: ArchiverContext) -> None:
+        self._writer = writer
+        self._folder = writer.folder
+        self._context = context
+        self._clock = context.clock
+        self._due_at: float | None = None
+        self._oldest_retired: int | None = None
+        self._objects = 0
+        self._unnamed_since: dict[str, float] = {}
+        self._garbage: list[str] = []
+        self._floor = ""
+        self.missing_backups: set[str] = set()
+        self.backup_bytes = 0
+        """The size of the runs that only backups need."""
+        self.is_empty = False
+        """Whether the last sweep has left nothing but the manifests."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether it is deleting."""
+        return bool(self._garbage)
+
+    def soon(self) -> None:
+        """Sweep in the next step."""
+        self._due_at, self.is_empty = 0.0, False
+
+    def later(self, unnamed: Iterable[str] = ()) -> None:
+        """There may be objects that nothing names, such as these."""
+        now, self.is_empty = self._clock.boottime(), False
+        self._unnamed_since |= dict.fromkeys(unnamed, now)
+        if self._due_at is None:
+            self._due_at = now + max(SWEEP_S, self._objects * SWEEP_S_PER_OBJECT)
+
+    def forget(self) -> None:
+        """Objects that nothing named may be named again."""
+        self._garbage, self._unnamed_since = [], {}
+        self.later()
+
+    async def step(self, needs: Needs, in_use: Iterable[Run]) -> None:
+        """Do what is due. `in_use` are the runs of work in progress. A job may hold an older manifest."""
+        is_due = self._due_at is not None and self._due_at <= self._clock.boottime()
+        has_expired = self._oldest_retired is not None and self._has_expired(self._oldest_retired)
+        if (is_due or has_expired) and not (self._garbage or needs.is_read):
+            await self._find_garbage(needs, {run.name for run in in_use})
+        if self._garbage:
+            await self._writer.claim.check(fresh=True)
+        for _ in self._garbage[:DELETES_PER_STEP]:
+            await self._folder.store.delete(self._folder.data + self._garbage[-1])
+            self._garbage.pop()
+
+    def _has_expired(self, retired_at: int) -> bool:
+        return self._context.now_ms() - retired_at >= self._context.grace_s * 1000
+
+    async def _find_garbage(self, needs: Needs, in_use: set[str]) -> None:
+        """Only names below a durable manifest's qualify: a later leader may own the others."""
+        writer, folder, named = self._writer, self._folder, _Named(in_use)
+        await writer.claim.check(fresh=True)
+        await self._retire_other_manifests()
+        retired = await self._expire(needs)
+        is_whole = await self._add_backups(named, needs, {each.name for each in retired})
+        is_whole &= await self._add_manifest(named.needed, writer.saved) and not needs.is_missing_from(writer.saved)
+        self.backup_bytes = await self._backup_bytes(named)
+        await self._add_manifest(named.retired, writer.spare)
+        await self._add_retired(named, retired)
+        self._floor = "" if is_whole else self._floor or writer.saved_name
+        await writer.forget_damage(named.needed if is_whole else {*named.needed, *needs.listed, *writer.saved.damaged})
+        stored, floor = await names_in(folder.store, folder.data, names.OBJECT), max(self._floor, named.floor)
+        kept = named.needed | named.retired
+        self._age([name for name in stored if name not in kept and floor < name < writer.saved_name])
+        self._oldest_retired, self._objects = min((each.time for each in retired), default=None), len(kept)
+        self.is_empty = not (kept or retired or floor or self._unnamed_since)
+
+    def _age(self, unnamed: list[str]) -> None:
+        now = self._clock.boottime()
+        since = {name: self._unnamed_since.get(name, now) for name in unnamed}
+        self._garbage = [name for name in unnamed if now - since[name] >= SWEEP_S / 2]
+        self._unnamed_since = {name: at for name, at in since.items() if now - at < SWEEP_S / 2}
+        self._due_at = now + max(SWEEP_S, self._objects * SWEEP_S_PER_OBJECT) if self._unnamed_since else None
+
+    async def _retire_other_manifests(self) -> None:
+        """An earlier claim may be that of the original, and this cluster a copy. Keep the last manifest of each."""
+        writer, folder = self._writer, self._folder
+        if not writer.claim.wrote(writer.spare_name) and writer.spare_name:
+            await writer.save(writer.saved)
+        stored = await names_in(folder.store, folder.manifests, names.OBJECT)
+        others = [name for name in stored if name < writer.saved_name and name != writer.spare_name]
+        for claim in dict.fromkeys(names.claim_of(name) for name in others if not writer.claim.wrote(name)):
+            with contextlib.suppress(NoSuchKeyError):
+                found = await folder.first_intact(name for name in reversed(others) if names.claim_of(name) == claim)
+                if found.manifest.lists or found.manifest.cursors:
+                    await writer.retire(found.name, await folder.store.get(folder.manifests + found.name))
+        for name in others:
+            await folder.store.delete(folder.manifests + name)
+
+    async def _expire(self, needs: Needs) -> list[Retired]:
+        """Delete what was retired before the grace period, and return the rest."""
+        folder, kept = self._folder, []
+        for each in await folder.retirements():
+            is_backup = names.BACKUP.fullmatch(each.name)
+            if not self._has_expired(each.time) and each.name not in needs.listed:
+                kept.append(each)
+                continue
+            if is_backup and each.name not in needs.listed:
+                await folder.store.delete(folder.backups + each.name)
+            await folder.store.delete(f"{folder.retired}{each}")
+        return kept
+
+    async def _add_backups(self, named: _Named, needs: Needs, deleted: set[str]) -> bool:
+        """Returns whether the runs of all backups are known."""
+        folder, unreadable = self._folder, set[str]()
+        for name in sorted({*await names_in(folder.store, folder.backups, names.BACKUP), *needs.listed}):
+            (objects := named.retired if name in deleted else named.needed).add(name)
+            try:
+                runs = (await folder.backup(name)).contents.runs
+            except ArchiveDamagedError:
+                unreadable.add(name)
+                continue
+            objects.update(run.name for run in runs)
+            if name not in deleted:
+                named.backup_sizes |= {run.name: run.size for run in runs}
+        self.missing_backups = unreadable & needs.listed
+        return unreadable <= deleted
+
+    async def _add_manifest(self, objects: set[str], manifest: TableManifest) -> bool:
+        """Returns whether all its runs are known."""
+        is_whole = True
+        objects.update(run.name for run in manifest.runs)
+        for listed in [each for each in manifest.lists if each.name not in objects]:
+            objects.add(listed.name)
+            try:
+                objects.update(run.name for run in await self._folder.runs(listed))
+            except ArchiveDamagedError:
+                is_whole = False
+        return is_whole
+
+    async def _backup_bytes(self, named: _Named) -> int:
+        shared: set[str] = set()
+        if named.backup_sizes:
+            await self._add_manifest(shared, self._writer.saved)
+        return sum(size for name, size in named.backup_sizes.items() if name not in shared)
+
+    async def _add_retired(self, named: _Named, retired: list[Retired]) -> None:
+        for each in (each for each in retired if names.OBJECT.fullmatch(each.name)):
+            try:
+                key = f"{self._folder.retired}{each}"
+                await self._add_manifest(named.retired, decode_manifest(key, each.name, await self._folder.read(key)))
+            except ArchiveDamagedError:
+                named.floor = max(named.floor, each.name)

@@ -1,0 +1,149 @@
+"""Finds out what one table's objects can restore. It only reads, so it also works on a live archive."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from trizone.cluster.archive import names
+from trizone.cluster.archive.encoding import ArchiveDamagedError, is_whole_document, verify_run
+from trizone.cluster.archive.folder import FoundManifest, TableFolder, decode_manifest, names_in
+from trizone.cluster.archive.manifest import Period, Run, RunList, TableManifest, TableSnapshot
+from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.objects.store import NoSuchKeyError
+
+LOOKS_MAX: Final = 5
+MISSING: Final = "missing"
+DAMAGED: Final = "damaged"
+HALF_DAMAGED: Final = "damaged, but one of its two copies is intact"
+
+
+class TableCheck:
+    """`damage` has what is wrong with each key. Every coroutine raises the store's errors, but never for damage.
+
+    Without `read_data`, a run counts as intact if it exists and is long enough. `advance` hears of each run's bytes.
+    """
+
+    def __init__(
+        self, folder: TableFolder, *, read_data: bool, advance: Callable[[int], None] = lambda _: None
+    ) -> None:
+        self.folder = folder
+        self.damage: dict[str, str] = {}
+        self._read_data = read_data
+        self._advance = advance
+        self._sizes: dict[str, int] | None = None
+        self._intact: set[str] = set()
+
+    def of(self, folder: TableFolder) -> TableCheck:
+        """The same kind of check for another folder."""
+        return TableCheck(folder, read_data=self._read_data, advance=self._advance)
+
+    async def is_restorable(self, source: ArchivedPeriod) -> bool:
+        """Whether a restore of this backup would succeed. Raises NotArchivedError."""
+        try:
+            contents = await self.folder.contents(source)
+        except ArchiveDamagedError as error:
+            await self._note(error.name)
+            return False
+        if source.backup:
+            await self._check_copies(self.folder.backups + source.backup)
+        return not await self._damaged(contents.runs)
+
+    async def periods(self, within: Period, *, last_only: bool = False) -> tuple[FoundManifest, list[Period]]:
+        """The manifest, and the times that it can restore, in order. It looks again if runs were merged meanwhile."""
+        known, damage = dict(self.damage), None
+        for _ in range(LOOKS_MAX):
+            self.damage, periods = dict(known), list[Period]()
+            found = await self.folder.find_manifest()
+            self.damage |= dict.fromkeys(found.damaged, DAMAGED)
+            for snapshot in reversed(found.manifest.snapshots):
+                if not (last_only and periods) and (period := await self._period(found.manifest, snapshot, within)):
+                    periods = _joined(period, periods)
+            if self.damage in (known, damage):
+                break
+            damage = self.damage
+        return found, periods
+
+    async def check_manifests(self) -> None:
+        """Note the damage to the table's manifests, also if another one makes up for it."""
+        folder = self.folder
+        for name in await names_in(folder.store, folder.manifests, names.OBJECT):
+            try:
+                decode_manifest(key := folder.manifests + name, name, data := await folder.store.get(key))
+            except ArchiveDamagedError:
+                self.damage[key] = DAMAGED
+            except NoSuchKeyError:
+                continue  # it was replaced
+            else:
+                self.damage |= {} if is_whole_document(data) else {key: HALF_DAMAGED}
+
+    async def _period(self, manifest: TableManifest, snapshot: TableSnapshot, within: Period) -> Period | None:
+        """A time needs the snapshot, and all changes up to that time or the snapshot's end."""
+        later = [each.first - 1 for each in manifest.snapshots if each.first > snapshot.first]
+        first, last = max(snapshot.first, within.first), min(snapshot.until, manifest.latest, within.last, *later)
+        if first > last or snapshot is not manifest.snapshot_for(first):
+            return None
+        needed = Period(snapshot.first + 1, max(last, snapshot.last))
+        items = await self._listed(snapshot)
+        runs, lost = list(manifest.runs), list[Run | RunList]()
+        for listed in (each for each in manifest.older if needed.overlaps(each.first, each.last)):
+            named = await self._listed(listed)
+            runs, lost = [*(named or ()), *runs], lost if named is not None else [*lost, listed]
+        lost += await self._damaged([run for run in runs if needed.overlaps(run.first, run.last)])
+        if items is None or await self._damaged(items):
+            return None
+        whole_until = min((max(each.first - 1, snapshot.first) for each in lost), default=needed.last)
+        last = min(last, whole_until)
+        return Period(first, last) if first <= last and snapshot.last <= whole_until else None
+
+    async def _listed(self, listed: RunList) -> list[Run] | None:
+        try:
+            runs = await self.folder.runs(listed)
+        except ArchiveDamagedError:
+            await self._note(listed.name)
+            return None
+        await self._check_copies(self.folder.data + listed.name)
+        return runs
+
+    async def _damaged(self, runs: Sequence[Run]) -> list[Run]:
+        if self._sizes is None:
+            self._sizes = {each.key: each.size async for each in self.folder.store.list(self.folder.data)}
+        for run in reversed(runs):  # the newest are the first to be merged
+            key = self.folder.data + run.name
+            if key not in self._intact and key not in self.damage:
+                await self._check_run(run, self._sizes.get(key))
+                self._advance(run.size)
+        return [run for run in runs if self.folder.data + run.name in self.damage]
+
+    async def _check_run(self, run: Run, listed_size: int | None) -> None:
+        try:
+            if self._read_data:
+                verify_run(run, await self.folder.get(run.name))
+            elif listed_size is None or listed_size < run.size:  # it may be newer than the listing, or in a parent
+                await self.folder.index(run)
+        except ArchiveDamagedError:
+            await self._note(run.name)
+        else:
+            self._intact.add(self.folder.data + run.name)
+
+    async def _check_copies(self, key: str) -> None:
+        with contextlib.suppress(ArchiveDamagedError):
+            if not is_whole_document(await self.folder.read(key)):
+                self.damage[key] = HALF_DAMAGED
+
+    async def _note(self, name: str) -> None:
+        folder = self.folder
+        key = name if "/" in name else (folder.backups if names.BACKUP.fullmatch(name) else folder.data) + name
+        try:
+            await folder.read(key)
+        except ArchiveDamagedError:
+            self.damage[key] = MISSING
+        else:
+            self.damage[key] = DAMAGED
+
+
+def _joined(period: Period, later: list[Period]) -> list[Period]:
+    if later and later[0].first <= period.last + 1:
+        return [Period(period.first, later[0].last), *later[1:]]
+    return [period, *later]
