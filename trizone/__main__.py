@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from importlib.metadata import PackageNotFoundError, version
 
 from trizone.arguments import Parser
+from trizone.cluster_backups.commands import add_archive_commands
 from trizone.cluster_commands import add_commands
 from trizone.console.commands import add_console_command
 from trizone.errors import CommandError
@@ -46,6 +47,7 @@ def parser() -> argparse.ArgumentParser:
     add_fault_commands(commands)
     add_scenario_commands(commands)
     add_commands(commands)
+    add_archive_commands(commands)
     add_user_commands(commands)
     add_region_commands(commands)
     add_node_commands(commands)

@@ -24,7 +24,7 @@ from trizone.cluster.settings import (
 )
 from trizone.cluster.survey import PATH, REGIONS_PATH, ReplicatorSurvey, Survey, take_survey
 from trizone.cluster.wire import regions_pb2
-from trizone.data_directory import DataDirectory
+from trizone.data_directory import DataDirectory, RunFile
 from trizone.errors import CommandError
 from trizone.operator_access import operator_security
 from trizone.status_model import Status, status_of
@@ -36,17 +36,35 @@ KINDS: tuple[type[Settings], ...] = (RouterSettings, StorageNodeSettings, AutoAd
 
 def read_status(data: Path) -> Status:
     """The status of the cluster that `trizone up` runs on `data`. Raises CommandError when none runs."""
-    directory, settings = DataDirectory(data), settings_of(data, [])
-    run = directory.run_file()
-    if run is None:
-        raise CommandError(f"The cluster in {directory} is not running.", code=1)
+    _, survey = local_survey(data)
+    run = _run_file(data)
+    return status_of(run.endpoint, survey, run.processes)
+
+
+def local_survey(data: Path) -> tuple[Settings, Survey]:
+    """A router's settings, and the survey of that cluster. Raises as `read_status` does."""
+    settings, run = settings_of(data, []), _run_file(data)
     admins = [process.address for process in run.processes if process.role == "autoadmin"]
     nodes = [process.address for process in run.processes if process.role == "storagenode"]
-    return status_of(run.endpoint, asyncio.run(survey_as_operator(settings, admins, nodes)), run.processes)
+    return settings, asyncio.run(survey_as_operator(settings, admins, nodes))
+
+
+def _run_file(data: Path) -> RunFile:
+    if (run := DataDirectory(data).run_file()) is None:
+        raise CommandError(f"The cluster in {DataDirectory(data)} is not running.", code=1)
+    return run
 
 
 def configured_status(paths: Sequence[str]) -> Status:
     """The status of the cluster in which a process runs with these settings files. Raises CommandError."""
+    (settings, survey), endpoint = configured_survey(paths), ""
+    if isinstance(settings, RouterSettings):
+        endpoint = f"http{'s' if settings.https_certificate else ''}://{_reachable(settings.listen)}"
+    return status_of(endpoint, survey)
+
+
+def configured_survey(paths: Sequence[str]) -> tuple[Settings, Survey]:
+    """The settings in these files, and the survey of their cluster. Raises CommandError."""
     try:
         settings = read_closest_settings(KINDS, paths, os.environ)
     except SettingsError as error:
@@ -61,10 +79,16 @@ def configured_status(paths: Sequence[str]) -> Status:
             "they are down, or they refuse the join token or the certificate.",
             code=1,
         )
-    endpoint = ""
-    if isinstance(settings, RouterSettings):
-        endpoint = f"http{'s' if settings.https_certificate else ''}://{_reachable(settings.listen)}"
-    return status_of(endpoint, survey)
+    return settings, survey
+
+
+def endpoint_survey(endpoint: Endpoint) -> Survey:
+    """The survey that the router at `endpoint` takes. Raises CommandError."""
+    endpoint, body = endpoint_client.get(endpoint, PATH)
+    try:
+        return msgspec.json.decode(body, type=Survey)
+    except msgspec.DecodeError:
+        raise CommandError(f"{endpoint} is not an endpoint of Trizone.", code=1) from None
 
 
 def endpoint_status(endpoint: Endpoint, path: str = PATH, environment: Mapping[str, str] | None = None) -> Status:
