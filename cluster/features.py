@@ -60,6 +60,9 @@ class Feature(IntEnum):
     ARCHIVE_HISTORIES = 12
     """The archive records each claim, and each backup has a manifest of its own."""
 
+    CONTROL_LANE = 13
+    """Nodes open the stream `Peer/Control`, on which heartbeats and votes pass large batches of entries."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

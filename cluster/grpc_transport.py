@@ -31,6 +31,8 @@ ACCEPTED = ("trizone-stream", "accepted")
 """The server's initial metadata on an accepted stream. It distinguishes an open stream from a rejected call."""
 LOCAL = ".Local"
 """Suffix of a stream's method name: requests a ticket to open that stream over a Unix socket."""
+URGENT = ("Peer/Control",)
+"""Methods with a TCP connection of their own, so that their messages never queue behind data."""
 LOOPBACK = ("127.", "localhost:")
 RELOAD_SECONDS = 1.0  # how often certificate files are checked
 RETIRE_SECONDS = 5.0  # grace period for calls that use an older certificate
@@ -320,7 +322,7 @@ class GrpcTransport:
         self._local_streams = local_streams and self._security.credentials is None
         self._opened: WeakSet[LocalStream] = WeakSet()
         self._caller = CallerCredentials(self._security)
-        self._connections: dict[tuple[str, str], _Connection] = {}
+        self._connections: dict[tuple[str, str, bool], _Connection] = {}
         self._serving: set[_GrpcServer] = set()
         self._reloading: asyncio.Task[None] | None = None
         self._retiring = _Running()
@@ -414,7 +416,8 @@ class GrpcTransport:
 
     def _connection(self, address: str, method: str) -> _Connection:
         name = self._caller.expected_name(method)
-        connection = self._connections.get((address, name))
+        key = (address, name, method in URGENT)
+        connection = self._connections.get(key)
         if connection is None:
             credentials = self._security.credentials
             if credentials is None:
@@ -423,7 +426,7 @@ class GrpcTransport:
                 channel = secure_channel(address, name, credentials, _CHANNEL_OPTIONS)
                 if self._reloading is None:
                     self._reloading = Tasks().restarting("peer_certificates", self._reload)
-            connection = self._connections[address, name] = _Connection(channel)
+            connection = self._connections[key] = _Connection(channel)
         return connection
 
     async def _reload(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
 import logging
 import socket
@@ -15,6 +16,10 @@ BACKLOG = 4_096
 """Linux's default limit (net.core.somaxconn). A client that finds the queue full retries only after a second."""
 ACCEPTS_PER_TURN = 128
 """Bounds how long the TLS handshakes of one batch delay the requests of other clients."""
+SEGMENT_BYTES_MAX = 8_960
+"""That of jumbo frames. Linux sizes a send buffer by the segment, so with loopback's 64 KB each client could leave
+megabytes in the kernel, and a thousand waiting ones would exhaust TCP's memory.
+"""
 PAUSE_SECONDS = 0.25
 """How long connections stay in the kernel's queue when the process is out of descriptors or memory."""
 _EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
@@ -79,7 +84,7 @@ class Listener:
     """
 
     def __init__(
-        self, bound: socket.socket, protocol: Callable[[], asyncio.Protocol], https: HttpsContext | None = None
+        self, bound: socket.socket, protocol: Callable[[], asyncio.BaseProtocol], https: HttpsContext | None = None
     ) -> None:
         self.port: int = bound.getsockname()[1]
         self._socket = bound
@@ -88,6 +93,8 @@ class Listener:
         self._loop = asyncio.get_running_loop()
         self._opening: set[asyncio.Task[Any]] = set()
         self._pause: asyncio.TimerHandle | None = None
+        with contextlib.suppress(OSError):  # only Linux accepts it on a listening socket
+            bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES_MAX)
         bound.listen(BACKLOG)
         self._watch()
 

@@ -19,12 +19,12 @@ LOOK_SECONDS: Final = 0.25
 class LoadDetector:
     """Detects client load from a counter: log flushes for writes, or requests for reads and writes."""
 
-    def __init__(self, clock: Clock, events: Callable[[], int], per_second: float = BUSY_EVENTS) -> None:
+    def __init__(self, clock: Clock, events: Callable[[], float], per_second: float = BUSY_EVENTS) -> None:
         self._clock = clock
         self._events = events
         self._per_second = per_second
         self._seen_at = float("-inf")
-        self._seen = 0
+        self._seen = 0.0
         self._busy = False
 
     def __call__(self) -> bool:

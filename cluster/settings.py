@@ -260,9 +260,11 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """The size limit of a request's headers."""
     retry_seconds: Seconds = 30.0
     """How long a request is retried while its partition has no leader. Values above 25 count as 25, so that the
-    error arrives before the 30 s read timeout of the AWS SDK for Java."""
+    error arrives before the 30 s read timeout of the AWS SDK for Java. Under overload, a request waits for up to four
+    fifths of this time."""
     silent_node_seconds: Seconds = 0.5
-    """How long a node may stay silent before its requests are retried elsewhere; at most `retry_seconds`."""
+    """How long a node may stay silent before its requests are retried elsewhere; at most `retry_seconds`. A node that
+    works on them gives a sign of life every 0.1 s."""
     slow_request_seconds: Seconds = 1.0
     """Slower requests are logged, with a breakdown of their time."""
     index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0
@@ -292,7 +294,7 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     requests_per_address_per_second: Annotated[int, Meta(ge=0)] = 0
     """How many requests one client's address may send in a second; more are throttled. 0: no limit."""
     bodies_max: Bytes = 128 << 20
-    """The limit on the total size of request bodies that are still arriving."""
+    """The limit on the total size of request bodies that are still arriving. Large bodies wait for a share of it."""
     page_origins: tuple[Annotated[str, Meta(pattern=ORIGIN)], ...] = ()
     """Origins that browsers may call from (CORS), or "*" for all. Local pages are always allowed, and all pages if
     `auth` is "enforce"."""

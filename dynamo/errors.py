@@ -169,3 +169,12 @@ def internal(
 def unavailable(message: str) -> ApiError:
     """`ServiceUnavailable` (503): no leader could be reached in time; SDKs retry it."""
     return ApiError("ServiceUnavailable", message, status=503)
+
+
+OUTCOME_UNKNOWN = "The outcome is unknown: the write may have been applied."
+
+
+def overloaded(*, may_have_written: bool) -> ApiError:
+    """`ServiceUnavailable` (503) for lack of capacity. DynamoDB has no such case, so the text is ours."""
+    outcome = OUTCOME_UNKNOWN if may_have_written else "The request was refused and changed nothing."
+    return unavailable(f"The cluster is overloaded; try again. {outcome}")

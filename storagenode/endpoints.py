@@ -7,16 +7,18 @@ from collections.abc import Callable
 from trizone.cluster import convert
 from trizone.cluster.clock import Clock
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.topology import Topology
 from trizone.cluster.transport import Stream
 from trizone.cluster.wire import node_pb2, storage_pb2
 from trizone.storagenode.reports import Reports
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.dispatch import Dispatcher, refuse_stranger
+from trizone.storagenode.serving.load import ServingLoad
 
 
 class Endpoints:
-    """`requests` counts the requests received."""
+    """`is_stuck()`: the node should let routers look for another."""
 
     def __init__(
         self,
@@ -25,13 +27,18 @@ class Endpoints:
         topology: Callable[[], Topology],
         reports: Reports,
         dispatcher: Dispatcher,
+        tasks: Tasks,
+        load: ServingLoad,
+        is_stuck: Callable[[], bool],
     ) -> None:
         self._settings = settings
         self._clock = clock
         self._topology = topology
         self._reports = reports
         self._dispatcher = dispatcher
-        self.requests = 0
+        self._tasks = tasks
+        self._load = load
+        self._is_stuck = is_stuck
 
     async def answer_catalog(self, message: bytes) -> bytes:
         """Node/Catalog: the whole catalog."""
@@ -47,10 +54,12 @@ class Endpoints:
 
     async def serve_requests(self, stream: Stream) -> None:
         """Storage/Requests: one stream of requests."""
-        await RouterConnection(stream, self._clock, self._settings.slow_request_seconds).serve(self._take_requests)
+        slow_seconds = self._settings.slow_request_seconds
+        connection = RouterConnection(stream, self._clock, slow_seconds, self._tasks, self._load, self._is_stuck)
+        await connection.serve(self._take_requests)
 
-    def _take_requests(self, batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+    def _take_requests(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
         if batch.cluster_id != self._settings.cluster_id:
             refuse_stranger(batch, connection)
             return
-        self.requests += self._dispatcher.dispatch(batch, connection)
+        self._dispatcher.dispatch(batch, size, connection)

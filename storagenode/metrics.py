@@ -84,6 +84,9 @@ class StorageNodeMetrics(Collector):
         yield _counter("stores_compacted", "Files replaced by their compact copy.", node.snapshots.compacted)
         yield _counter("elections_won", "Times a replica here became leader.", node.elections_won)
         yield _counter("requests", "Requests from routers.", node.requests)
+        yield _gauge("requests_waiting", "Requests and long reads that wait for their turn.", node.load.waiting)
+        yield _gauge("waiting_bytes", "The bytes that they hold.", node.load.waiting_bytes)
+        yield _counter("requests_dropped", "Waiting requests that nobody wanted any more.", node.load.dropped)
 
 
 def _info(node: StorageNode) -> GaugeMetricFamily:

@@ -20,6 +20,7 @@ from trizone.cluster.clock import Clock
 from trizone.cluster.cpu import CpuUse
 from trizone.cluster.disk import Disk
 from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.features import Feature
 from trizone.cluster.pace import LoadDetector, Pace
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import Executor as RequestExecutor
@@ -46,10 +47,12 @@ from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.elections import ElectionTimers
+from trizone.storagenode.replicas.entry_caches import bound_caches
 from trizone.storagenode.replicas.fetcher import EntryFetcher
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.peers import Peers
@@ -57,7 +60,7 @@ from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.serving.dispatch import Dispatcher
-from trizone.storagenode.serving.read_pacing import BUSY_REQUESTS
+from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.copier import SnapshotCopier
@@ -125,6 +128,7 @@ class StorageNode:
         self.tasks = Tasks()
         self._stopping = asyncio.Event()
         self.stale_reads = StaleReads()
+        self.load = ServingLoad(seams.clock)
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
         self._metrics_address = ""
 
@@ -148,7 +152,11 @@ class StorageNode:
                 SPLIT_METHOD: self.participants.serve,
                 SUMS_METHOD: self.scrub.serve,
             },
-            streams={"Storage/Requests": self._endpoints.serve_requests, PEER_METHOD: self.peers.serve},
+            streams={
+                "Storage/Requests": self._endpoints.serve_requests,
+                PEER_METHOD: self.peers.serve,
+                CONTROL_METHOD: self.peers.serve,
+            },
         )
         self._server = await self.transport.serve(self.settings.listen, handlers)
 
@@ -244,13 +252,22 @@ class StorageNode:
         self.damaged_segments = DamagedSegments()
         fetcher = EntryFetcher(self.tasks, self._reader, self.damaged_segments)
         self.peers = Peers(
-            clock, self.transport, self.tasks, replicas, fetcher, self.identity, self.timing, self._random
+            clock,
+            self.transport,
+            self.tasks,
+            replicas,
+            fetcher,
+            self.identity,
+            self.timing,
+            self._random,
+            lambda: topology().enabled(Feature.CONTROL_LANE),
         )
         self.hand_overs = HandOvers(clock, self.peers, topology)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
         self.applier = Applier(self.space.is_ample)
         driver = MembershipDriver(clock, replicas, self.peers, self.hand_overs, topology, lambda: self.elections_won)
         self._loops += [self.flusher.run, self.applier.run, driver.run]
+        self._loops.append(partial(bound_caches, replicas, lambda: self.flusher.flushed_bytes))
         self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]
 
     def _build_snapshots(self) -> None:
@@ -259,7 +276,8 @@ class StorageNode:
         cluster, node = settings.cluster_id, self.identity.node
         self.trimmer = trimmer = LogTrimmer(settings, clock, log, flusher, space, replicas, self.peers, damaged)
         writing = LoadDetector(clock, lambda: flusher.flushes)
-        pace = Pace(settings.snapshot_bytes_per_second, clock, asyncio.sleep, trimmer.hurries, writing)
+        rate, load = settings.snapshot_bytes_per_second, self.load
+        pace = Pace(rate, clock, asyncio.sleep, trimmer.hurries, lambda: writing() or load.is_busy())
         self.snapshots = copier = SnapshotCopier(
             clock, log, self._reader, flusher, damaged, folder, self._seams.stores, executor, space, pace
         )
@@ -290,7 +308,9 @@ class StorageNode:
             clock, self.transport, log, replicas, self.peers, damaged, node, self.repairs, busy, executor, settings
         )
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
-        self.followers = Followers(settings, clock, replicas.__iter__, topology, self.calls, self.report_soon)
+        self.followers = Followers(
+            settings, clock, replicas.__iter__, topology, self.calls, self.report_soon, self.load.is_busy
+        )
         self.propagation = self.followers.indexes
         self.settling = Settling(clock, tasks, replicas, topology, self.calls)
         expiry = TimeToLive(clock, replicas, settings.ttl_sweep_interval)
@@ -383,13 +403,21 @@ class StorageNode:
         pressure = Pressure(
             settings, clock, self.log, self.flusher, space, replicas, self.peers, self.hand_overs, self.report_soon
         )
-        busy = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
         short_nodes = self.peers.short_nodes
         archive = ArchiveFeeds(self.followers.loop, clock, settings, space, short_nodes, lambda: self.requests)
-        reads = ReadHandler(clock, tasks, busy, self.followers.regions, self.propagation, archive)
-        writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get)
-        dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks)
-        self._endpoints: Endpoints = Endpoints(settings, clock, self._catalog.current, self.reports, dispatcher)
+        reads = ReadHandler(self.load, self.followers.regions, self.propagation, archive)
+        writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get, lambda: self.log.pending_bytes)
+        dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks, clock, self.load)
+        self._endpoints: Endpoints = Endpoints(
+            settings,
+            clock,
+            self._catalog.current,
+            self.reports,
+            dispatcher,
+            tasks,
+            self.load,
+            self.elections.disk_hangs,
+        )
         self._loops.append(pressure.run)
 
     # --- state ---
@@ -407,7 +435,7 @@ class StorageNode:
     @property
     def requests(self) -> int:
         """How many requests the node has received."""
-        return self._endpoints.requests
+        return self.load.requests
 
     @property
     def elections_won(self) -> int:

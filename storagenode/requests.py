@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from google.protobuf.message import Message
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.protobuf import before_bytes, number_field, varint
 from trizone.cluster.sender import Sender
+from trizone.cluster.slow_log import SlowLog
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.storagenode.serving.backlog import TURN_SECONDS, Backlog
+from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.state.decisions import Result
 
 BATCH_BYTES = 1 << 20
 """A message to a router is cut at about this size, far below what the network carries."""
+UNSENT_BYTES_MAX = 2 << 20
+"""While this many bytes of replies wait for the stream, its requests wait too."""
+WORKING_SECONDS = 0.1
+"""The interval between signs of life while replies are owed, a fifth of the default `silent_node_seconds`."""
 TELL_SECONDS = 0.05
 """Replies include the time spent on the node if it reaches this."""
 
@@ -23,6 +33,7 @@ _REPLIES = storage_pb2.ReplyBatch.REPLIES_FIELD_NUMBER
 _ID_TAG = varint(storage_pb2.Reply.ID_FIELD_NUMBER << 3)
 _NODE_MS = storage_pb2.Reply.NODE_MS_FIELD_NUMBER
 _ITEMS = storage_pb2.QueryReply.ITEMS_FIELD_NUMBER
+_WORKING = storage_pb2.ReplyBatch(working=True).SerializeToString()
 
 _log = logging.getLogger(__name__)
 
@@ -42,18 +53,43 @@ def _messages(replies: list[tuple[bytes, ...]]) -> Iterator[bytes]:
 
 
 class RouterConnection:
-    """The node's end of a router's stream. Requests that take `slow_seconds` or more are logged."""
+    """The node's end of a router's stream. Requests that take `slow_seconds` or more are logged.
 
-    def __init__(self, stream: Stream, clock: Clock, slow_seconds: float) -> None:
+    While it owes replies, it shows the router that the node lives, unless `is_stuck()`: then the router should look for
+    another node.
+    """
+
+    def __init__(
+        self,
+        stream: Stream,
+        clock: Clock,
+        slow_seconds: float,
+        tasks: Tasks,
+        load: ServingLoad,
+        is_stuck: Callable[[], bool],
+    ) -> None:
         self._stream = stream
         self._clock = clock
         self._slow_seconds = slow_seconds
+        self._slow_log = SlowLog(_log)
+        self._load = load
+        self._is_stuck = is_stuck
         self.received_at = clock.boottime()  # when the newest batch came
+        self.owed = 0
+        """Calls that were received and not answered. The dispatcher counts them in."""
+        self.is_congested = False
+        self.backlog = Backlog(clock, tasks, load, lambda: self.is_congested)
         self._replies: list[tuple[bytes, ...]] = []
-        self._sender = Sender(stream, self._messages, stream.close)
+        self._unsent_bytes = 0
+        self._closed = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._sender = Sender(stream, self._messages, self.close)
 
     def reply(self, responder: Responder, result: int, *content: bytes) -> None:
         """Send a reply with the next batch: field `result` of it is the serialized message `content`."""
+        if self._closed:
+            return
+        self.owed -= responder.count or 1
         head = _ID_TAG + varint(responder.id)
         if responder.count:
             head += number_field(storage_pb2.Reply.COUNT_FIELD_NUMBER, responder.count)
@@ -61,23 +97,54 @@ class RouterConnection:
         if seconds >= TELL_SECONDS:
             head += number_field(_NODE_MS, int(seconds * 1000))
             if seconds >= self._slow_seconds:
-                _log.warning("a request was slow", extra=responder.description(result, seconds))
+                self._slow_log.add(responder.received_at + seconds, partial(responder.description, result, seconds))
         size = sum(map(len, content))
         head += before_bytes(result, size)
         self._replies.append((before_bytes(_REPLIES, len(head) + size), head, *content))
+        self._unsent_bytes += size + len(head)
+        if self._unsent_bytes >= UNSENT_BYTES_MAX:
+            self.is_congested = True
         self._sender.wake()
 
-    async def serve(self, handle: Callable[[storage_pb2.RequestBatch, RouterConnection], None]) -> None:
-        """Hand every batch to `handle` until the stream ends."""
+    async def serve(self, handle: Callable[[storage_pb2.RequestBatch, int, RouterConnection], None]) -> None:
+        """Hand every batch and its size in bytes to `handle` until the stream ends."""
+        worked = 0.0
         try:
-            while (message := await self._stream.receive()) is not None:
-                self.received_at = self._clock.boottime()
-                handle(storage_pb2.RequestBatch.FromString(message), self)
+            while (message := await self._stream.receive()) is not None and not self._closed:
+                began = self.received_at = self._clock.boottime()
+                batch = storage_pb2.RequestBatch.FromString(message)
+                handle(batch, len(message), self)
+                if self._timer is None and self.owed:
+                    self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
+                seconds = self._clock.boottime() - began
+                if batch.requests and batch.requests[0].request_id:  # only clients' requests have one
+                    self._load.client_seconds += seconds
+                if (worked := worked + seconds) >= TURN_SECONDS:
+                    worked = 0.0
+                    await asyncio.sleep(0)  # `receive` does not yield while messages are buffered
+                if self.backlog.queues:
+                    await self.backlog.room()
         finally:
-            self._sender.close()
+            self.close()
+
+    def close(self) -> None:
+        """End the stream, and drop its requests and replies."""
+        self._closed = True
+        self._replies.clear()
+        self._sender.close()
+        self._stream.close()
+        self.backlog.close()
+
+    def _show_life(self) -> None:
+        self._timer = None
+        if self.owed and not self._closed:
+            self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
+            if not self._replies and not self._is_stuck():
+                self._replies.append((_WORKING,))
+                self._sender.wake()
 
     def _messages(self) -> list[bytes]:
-        replies, self._replies = self._replies, []
+        replies, self._replies, self._unsent_bytes, self.is_congested = self._replies, [], 0, False
         return list(_messages(replies))
 
 

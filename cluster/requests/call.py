@@ -48,6 +48,23 @@ NodeOperation: TypeAlias = (
 
 _ONE_ITEM: Final = frozenset({storage_pb2.Get, PlainPut, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
 
+_CLIENT_READS: Final = frozenset({storage_pb2.Get, storage_pb2.Query, storage_pb2.ReadStream, storage_pb2.TransactGet})
+
+
+def is_client_read(call: Call) -> bool:
+    """Whether the call reads a user's items or records."""
+    return type(call.operation) in _CLIENT_READS and not call.table.internal
+
+
+def may_be_dropped(call: Call) -> bool:
+    """Whether the call may be left undone once its caller has gone: a read, or a write that stands alone."""
+    return is_client_read(call) or (call.follows_key and not settles(call))
+
+
+def settles(call: Call) -> bool:
+    """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked."""
+    return type(call.operation) is storage_pb2.Finish or bool(call.table.internal)
+
 
 def reads_changes(operation: NodeOperation) -> bool:
     """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""

@@ -2,7 +2,8 @@
 
 Requests have no task: `submit` queues one on a `Lane`, and the reply finds its callback by id. `routing` decides how to
 handle a refusal or a broken stream, and this module carries that out. A single timer resends requests after their
-backoff, disconnects silent nodes and enforces deadlines.
+backoff, disconnects silent nodes and enforces deadlines. A node that owes replies shows that it lives, so a slow one is
+waited for, and only a silent one is given up.
 """
 
 from __future__ import annotations
@@ -18,12 +19,22 @@ from typing import Protocol, TypeAlias
 from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
-from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError, reads_changes
+from trizone.cluster.requests.call import (
+    Call,
+    PartitionSplitError,
+    StalePlanError,
+    is_client_read,
+    reads_changes,
+    settles,
+)
+from trizone.cluster.requests.deadlines import ClientDeadlines, out_of_time
 from trizone.cluster.requests.groups import replies_to_group
 from trizone.cluster.requests.lane import Lane
 from trizone.cluster.requests.partition_map import PartitionMap
 from trizone.cluster.requests.pending import PendingRequest
+from trizone.cluster.requests.retry_budget import RetryBudget
 from trizone.cluster.requests.routing import (
+    PAUSE_MAX,
     AwaitCatalog,
     Fail,
     Next,
@@ -36,7 +47,7 @@ from trizone.cluster.requests.routing import (
 from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.cluster.transport import Transport
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.errors import ApiError, overloaded, unavailable
 
 TICK = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
@@ -46,10 +57,13 @@ REQUEST_TIME = 10.0
 REQUEST_TIME_MAX = 25.0
 """Below the 30 s read timeout of the AWS SDK for Java, so that its users see the error and not a timeout."""
 SILENCE = 0.5
+COUNTED_SECONDS_MAX = 0.05
+"""The most that one tick adds to a node's silence. For the rest, this process was not listening."""
 OUTSTANDING_MAX = 20_000
 
 Done: TypeAlias = Callable[[storage_pb2.Reply | ApiError], None]
 
+_SHUTTING_DOWN = "The router is shutting down; try again"
 _log = logging.getLogger(__name__)
 
 
@@ -92,6 +106,8 @@ class Executor:
         self._request_time = min(request_time, REQUEST_TIME_MAX)
         self._silence = silence
         self._outstanding_max = outstanding_max
+        self.clients = ClientDeadlines()
+        self.retries = RetryBudget()
         self._routes = Routes()
         self._map = PartitionMap()
         self._lanes: dict[int, Lane] = {}
@@ -102,6 +118,7 @@ class Executor:
         self._refreshing: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._ticks = 0
+        self._swept_at = 0.0
         self._closed = False
 
     @property
@@ -116,8 +133,8 @@ class Executor:
 
     def submit(self, call: Call, done: Done) -> None:
         """Send `call`. `done` gets the reply (never a refusal) or an ApiError once, possibly before this returns."""
-        if self._outstanding >= self._outstanding_max or self._closed:
-            done(unavailable("The router has too many requests under way; try again"))
+        if (self._outstanding >= self._outstanding_max and not settles(call)) or self._closed:
+            done(unavailable(_SHUTTING_DOWN) if self._closed else overloaded(may_have_written=not is_client_read(call)))
             return
         topology = self.topology if self._map.splits else self._catalog.topology  # saves a call on the hot path
         try:
@@ -129,7 +146,11 @@ class Executor:
         self._outstanding += 1
         if self._timer is None:
             self._arm()
-        if partition is _NOWHERE:
+        if self.clients:
+            request.deadline = self.clients.of(call, request.deadline)
+        if request.deadline <= now:
+            self._finish(request, out_of_time(request))
+        elif partition is _NOWHERE:
             self._without_partition(request)
         else:
             self._send(request, 0, now)
@@ -187,7 +208,7 @@ class Executor:
         if self._refreshing is not None:
             self._refreshing.cancel()
         for request in requests:
-            self._finish(request, unavailable("The router is shutting down; try again"))
+            self._finish(request, unavailable(_SHUTTING_DOWN))
 
     # --- sending ---
 
@@ -278,6 +299,8 @@ class Executor:
                 continue
             if not request.call.any_replica:
                 self._routes.learn(request.partition.id, lane.node)
+                if request.hops or request.pauses:
+                    self.retries.refill(request.partition.id)
             self._finish(request, reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
@@ -338,6 +361,7 @@ class Executor:
     # --- time ---
 
     def _arm(self) -> None:
+        self._swept_at = self._clock.boottime()
         self._timer = asyncio.get_running_loop().call_later(TICK, self._tick)
 
     def _tick(self) -> None:
@@ -350,7 +374,9 @@ class Executor:
         """Check backoffs, silent nodes and deadlines once."""
         self._send_due()
         now = self._clock.boottime()
+        stalled, self._swept_at = max(0.0, now - self._swept_at - COUNTED_SECONDS_MAX), now
         for lane in list(self._lanes.values()):
+            lane.heard_at = min(now, lane.heard_at + stalled)
             lane.look_after(now)
             since = lane.silent_since()
             if since is not None and now - since >= self._silence:
@@ -364,21 +390,26 @@ class Executor:
         while self._paused and self._paused[0][0] <= now:
             _, _, request, node = heappop(self._paused)
             if request.deadline <= now:
-                self._finish(request, _out_of_time())
-            else:
+                self._finish(request, out_of_time(request))
+            elif (
+                request.done is None
+                or settles(request.call)
+                or self.retries.take(request.partition.id, request.size, now)
+            ):
                 self._send_anew(request, node, now)
+            else:
+                heappush(self._paused, (now + PAUSE_MAX, next(self._order), request, 0))
 
     def _end_overdue(self, now: float) -> None:
         requests = [request for _, _, request, _ in self._paused] + [request for request, _ in self._awaiting]
         for lane in self._lanes.values():
-            requests += lane.unanswered.values()
-            requests += lane.waiting
-            requests += lane.held
+            requests += lane.requests()
         for request in requests:
-            if request.deadline <= now:
-                self._finish(request, _out_of_time())
-        for lane in self._lanes.values():
+            if (self.clients.of(request.call, request.deadline) if self.clients else request.deadline) <= now:
+                self._finish(request, out_of_time(request))
+        for lane in list(self._lanes.values()):
             lane.drop_answered()
+        self.retries.forget_full(now)
 
 
 def _named(topology: Topology, call: Call) -> Partition:
@@ -396,10 +427,6 @@ def _superseded(topology: Topology, call: Call) -> bool:
         return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
     except LookupError:
         return False
-
-
-def _out_of_time() -> ApiError:
-    return unavailable("No leader of the item's partition answered in time; try again")
 
 
 _NOWHERE = Partition(0, 0, b"", b"", ())

@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Callable
 
 from google.protobuf.message import DecodeError
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
+from trizone.cluster.requests.call import PlainPut, may_be_dropped
 from trizone.cluster.requests.messages import gathers, message_of, reads
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.sender import Sender
@@ -25,7 +27,10 @@ from trizone.cluster.wire import storage_pb2
 METHOD = "Storage/Requests"
 BATCH_REQUESTS_MAX = 1_000
 BATCH_BYTES_MAX = 1 << 18
-"""Larger batches of several requests are split in two: the node processes one half while the other is in transit."""
+"""A message with several requests is cut at this size: the node processes one while the next is in transit."""
+SMALL_BYTES = 16 << 10
+LARGE_BYTES_AT_ONCE = 1 << 20
+"""Larger requests leave behind the small ones, and only so many bytes at a time, so that later small ones pass too."""
 
 PARTS = 3
 """Reads are sent in thirds of the clients' concurrency, even in the middle of a loop iteration. The node then processes
@@ -64,7 +69,7 @@ class Lane:
         self.waiting: list[PendingRequest] = []
         self.held: list[PendingRequest] = []  # writes held until those in flight are answered
         self.unanswered: dict[int, PendingRequest] = {}
-        self.heard_at = clock.boottime()  # last reply, or when requests became outstanding
+        self.heard_at = clock.boottime()  # the last sign of life, or when requests became outstanding
         self._address = address
         self._cluster_id = cluster_id
         self._transport = transport
@@ -77,6 +82,8 @@ class Lane:
         self._under_way = PARTS * PART_MAX  # a slowly decaying maximum
         self._part = PART_MAX
         self._last_id = 0
+        self._large: deque[PendingRequest] = deque()
+        self._cancelled: list[int] = []
         self._stream: Stream | None = None
         self._sender: Sender | None = None
         self._running = asyncio.create_task(self._run())
@@ -89,7 +96,7 @@ class Lane:
                 self._release()  # enough for a full message, which the leader decides while it replicates the last
             return
         if not self.waiting:
-            if not self.unanswered:
+            if not self.unanswered and not self._large:
                 self.heard_at = self._clock.boottime()
             self._wake()
         self.waiting.append(request)
@@ -127,11 +134,16 @@ class Lane:
 
     def silent_since(self) -> float | None:
         """Since when the node has been silent with requests outstanding; None if there are none."""
-        return self.heard_at if self.unanswered or self.waiting else None
+        return self.heard_at if self.unanswered or self.waiting or self._large else None
+
+    def requests(self) -> list[PendingRequest]:
+        """All requests that are sent or wait to be, oldest first."""
+        return [*self.unanswered.values(), *self._large, *self.waiting, *self.held]
 
     def take_all(self) -> list[PendingRequest]:
         """Remove and return all unanswered requests, oldest first."""
-        requests = [*self.unanswered.values(), *self.waiting, *self.held]
+        requests = self.requests()
+        self._large.clear()
         self.unanswered.clear()
         self.waiting.clear()
         self.held.clear()
@@ -139,10 +151,13 @@ class Lane:
         return [request for request in requests if request.done is not None]
 
     def drop_answered(self) -> None:
-        """Forget requests that were answered by other means, such as a passed deadline."""
+        """Forget requests that were answered by other means, such as a passed deadline. The node may drop them too."""
         for id_, request in list(self.unanswered.items()):
             if request.done is None:
                 del self.unanswered[id_]
+                if may_be_dropped(request.call):
+                    self._cancelled.append(id_)
+                    self._wake()
         self.answered()
 
     def break_off(self) -> None:
@@ -182,23 +197,56 @@ class Lane:
         self._under_way = max(len(self.unanswered) + len(waiting) + len(self.held), self._under_way * 31 // 32)
         third = self._under_way // PARTS + 1  # rounded up, to leave no remainder
         self._part = min(max(PART_MIN, third), PART_MAX)
-        messages = []
-        for at in range(0, len(waiting), BATCH_REQUESTS_MAX):
-            requests = [request for request in waiting[at : at + BATCH_REQUESTS_MAX] if request.done is not None]
-            messages += self._serialized(requests)
+        messages = [self._serialized(requests) for requests in _cut(self._due(waiting))]
+        if self._cancelled:
+            cancelled, self._cancelled = self._cancelled, []
+            batch = storage_pb2.RequestBatch(cluster_id=self._cluster_id, cancelled=cancelled)
+            messages.append(batch.SerializeToString())
         return messages
 
-    def _serialized(self, requests: list[PendingRequest]) -> list[bytes]:
-        if not requests:
-            return []
+    def _due(self, waiting: list[PendingRequest]) -> list[PendingRequest]:
+        """The requests to send now, with their sizes set: the small ones, then some of the large."""
+        due, large = [], self._large
+        for request in waiting:
+            if request.done is None:
+                continue
+            operation = request.call.operation
+            if type(operation) is PlainPut:
+                request.size = len(operation.item)
+            elif not request.size:
+                request.size = operation.ByteSize()  # type: ignore[union-attr]
+            if request.size <= SMALL_BYTES:
+                due.append(request)
+            else:
+                large.append(request)
+        room = LARGE_BYTES_AT_ONCE
+        while large and room > 0:
+            if (request := large.popleft()).done is not None:
+                due.append(request)
+                room -= request.size
+        if large:
+            self._wake()
+        return due
+
+    def _serialized(self, requests: list[PendingRequest]) -> bytes:
         now = self._clock.boottime()
         message = message_of(self._cluster_id, requests, self._last_id + 1, now, self._enabled)
-        if len(message.data) > BATCH_BYTES_MAX and len(requests) > 1:
-            half = len(requests) // 2
-            return self._serialized(requests[:half]) + self._serialized(requests[half:])
         self._last_id += len(requests)
         self.unanswered.update(message.requests)
         if writes := [id_ for id_, request in message.requests.items() if gathers(request.call)]:
             self._writes += writes
             self._writes_sent_at = now
-        return [message.data]
+        return message.data
+
+
+def _cut(requests: list[PendingRequest]) -> list[list[PendingRequest]]:
+    """The requests by message."""
+    if len(requests) <= BATCH_BYTES_MAX // SMALL_BYTES and (not requests or requests[-1].size <= SMALL_BYTES):
+        return [requests] if requests else []
+    parts, first, size = [], 0, 0
+    for at, request in enumerate(requests):
+        if at > first and (size + request.size > BATCH_BYTES_MAX or at - first >= BATCH_REQUESTS_MAX):
+            parts.append(requests[first:at])
+            first, size = at, 0
+        size += request.size
+    return [*parts, requests[first:]]

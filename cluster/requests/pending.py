@@ -20,3 +20,4 @@ class PendingRequest(RetryCounts, eq=False):
     partition: Partition
     node: int = 0
     epoch: int = 0
+    size: int = 0  # of the operation in bytes, once a lane has taken it

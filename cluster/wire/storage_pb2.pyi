@@ -9,14 +9,16 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class RequestBatch(_message.Message):
-    __slots__ = ("cluster_id", "requests", "groups")
+    __slots__ = ("cluster_id", "requests", "groups", "cancelled")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     REQUESTS_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     requests: _containers.RepeatedCompositeFieldContainer[Request]
     groups: _containers.RepeatedCompositeFieldContainer[WriteGroup]
-    def __init__(self, cluster_id: _Optional[str] = ..., requests: _Optional[_Iterable[_Union[Request, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[WriteGroup, _Mapping]]] = ...) -> None: ...
+    cancelled: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, cluster_id: _Optional[str] = ..., requests: _Optional[_Iterable[_Union[Request, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[WriteGroup, _Mapping]]] = ..., cancelled: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WriteGroup(_message.Message):
     __slots__ = ("first_id", "partition", "table", "epoch", "schema_version", "operation_ids", "request_ids", "keys", "items", "sizes", "updates")
@@ -533,10 +535,12 @@ class ReadRange(_message.Message):
     def __init__(self, low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., after: _Optional[bytes] = ..., tombstones: bool = ...) -> None: ...
 
 class ReplyBatch(_message.Message):
-    __slots__ = ("replies",)
+    __slots__ = ("replies", "working")
     REPLIES_FIELD_NUMBER: _ClassVar[int]
+    WORKING_FIELD_NUMBER: _ClassVar[int]
     replies: _containers.RepeatedCompositeFieldContainer[Reply]
-    def __init__(self, replies: _Optional[_Iterable[_Union[Reply, _Mapping]]] = ...) -> None: ...
+    working: bool
+    def __init__(self, replies: _Optional[_Iterable[_Union[Reply, _Mapping]]] = ..., working: bool = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("id", "node_ms", "count", "item", "write", "query", "failure", "refusal", "statistics", "stream", "transact", "transact_get", "changes", "region", "digest", "range")

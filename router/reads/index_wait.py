@@ -104,7 +104,7 @@ class IndexReadGate:
         self.wait_seconds = settings.index_wait_seconds
         self._executor = executor
         self._clock = clock
-        self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))  # a node that holds a reply seems dead
+        self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))  # an older node would seem dead
         self._writes: dict[int, _Writes] = {}
         self._prune_at = 0.0
         self._rounds: dict[_Index, asyncio.Task[None]] = {}

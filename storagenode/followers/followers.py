@@ -30,8 +30,9 @@ class Followers:
         topology: Callable[[], Topology],
         requests: Executor,
         report: Callable[[], None],
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.loop = ReaderLoop(clock, replicas, requests, report)
+        self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
         self.indexes = Propagation(self.loop, clock, requests)
         self.regions = Regions(self.loop, clock, settings.region_retention)
         self.loop.register(STREAM, Consumer(StreamTrimming, retention=settings.stream_retention))

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
-from itertools import islice
 from typing import NamedTuple
 
 from trizone.cluster.clock import Clock
@@ -32,8 +31,8 @@ from trizone.storagenode.state.change_slices import ChangeSlice
 from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.storage.store import Store
 
-TOUCHED_ROWS = 128
-"""Items covered by one backfill entry."""
+TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
+"""Limits on the items covered by one backfill entry."""
 FILL_WAITING_ROWS_MAX = 1_000
 """The backfill pauses while more rows than this are queued, to leave room for writes."""
 CHECKPOINT_ITEMS = 2_000
@@ -215,9 +214,15 @@ class Propagation:
 def _next_touch(store: Store, index: int, through: bytes) -> bytes:
     """The entry that touches the items that follow `through`."""
     start = next_key(through) if through else b""
+    keys, size, done = [], 0, True
     with closing(store.scan(start, b"")) as rows:
-        keys = [key for key, _ in islice(rows, TOUCHED_ROWS)]
-    return encode_touch(index, keys, keys[-1] if keys else through, done=len(keys) < TOUCHED_ROWS)
+        for key, stored in rows:
+            keys.append(key)
+            size += len(stored)
+            if len(keys) >= TOUCHED_ROWS or size >= TOUCHED_BYTES:
+                done = False
+                break
+    return encode_touch(index, keys, keys[-1] if keys else through, done=done)
 
 
 def _wire_row(row: FedRow) -> storage_pb2.IndexRow:

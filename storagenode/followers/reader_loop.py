@@ -30,6 +30,8 @@ from trizone.storagenode.storage.store import StoreBroken
 TICK_SECONDS: Final = 5.0
 PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a failed request or rereading damaged rows."""
+BUSY_FILL_SECONDS: Final = 0.05
+"""The least time between two backfill steps of a busy node, over all its partitions."""
 CHECKS_PER_RETENTION: Final = 10
 CHECK_SECONDS_MAX: Final = 60.0
 
@@ -61,7 +63,7 @@ class _LedPartition:
 
 
 class ReaderLoop:
-    """All readers of a node. `report` asks for an early report to auto-admin."""
+    """All readers of a node. `report` asks for an early report to auto-admin. Backfills yield while `is_busy`."""
 
     def __init__(
         self,
@@ -69,7 +71,10 @@ class ReaderLoop:
         replicas: Callable[[], Iterable[HostedReplica]],
         requests: Executor,
         report: Callable[[], None],
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_busy = is_busy
+        self._filled_at = -inf
         self._clock = clock
         self._replicas = replicas
         self._requests = requests
@@ -243,8 +248,13 @@ class ReaderLoop:
             each.filled = True
             self._report()
         elif not fill.done and each.fill_entry <= hosted.partition.applied.position:
-            entry = each.feed.fill_step(fill)
-            each.fill_entry = 0 if entry is None else hosted.propose(entry)
+            now = self._clock.boottime()
+            if now - self._filled_at < BUSY_FILL_SECONDS and self._is_busy():
+                self.wake_later(hosted)
+            elif (entry := each.feed.fill_step(fill)) is None:
+                each.fill_entry = 0
+            else:
+                self._filled_at, each.fill_entry = now, hosted.propose(entry)
 
     def _checkpoint_due(self, each: _OpenReader) -> bool:
         if each.parent is not None or each.feed.hosted.partition.readers.span.end:  # a child waits for this

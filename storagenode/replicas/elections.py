@@ -118,10 +118,15 @@ class ElectionTimers:
                 for work in postponed:
                     work()
 
+    def disk_hangs(self) -> bool:
+        """Whether the log's flush takes so long that other nodes should lead."""
+        stalled = self._peers.lateness.stalled(self._clock.boottime())
+        return self._flusher.hanging_for() > self._timing.flush_hang + stalled
+
     def _check_leaders(self) -> None:
         """Step down without a quorum, hand over if the disk hangs, and move a few leaders to their preferred nodes."""
         now = self._clock.boottime()
-        hangs = self._flusher.hanging_for() > self._timing.flush_hang + self._peers.lateness.stalled(now)
+        hangs = self.disk_hangs()
         if self._campaigns.surging and not hangs:
             return
         self._beats_left -= 1

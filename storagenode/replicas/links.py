@@ -1,8 +1,9 @@
-"""The outgoing link to one peer node: two lanes of appends, plus votes and heartbeats.
+"""The outgoing link to one peer node: two lanes of appends, and one for votes and heartbeats.
 
 A lane is one stream with one batch in flight. Entries of all partitions that arrive during a send form the next batch,
 because on few cores larger messages cost less than more messages. The live lane carries new entries. The bulk lane
-carries old entries read from the log, so that a lagging follower delays nothing else.
+carries old entries read from the log, so that a lagging follower delays nothing else. Votes and heartbeats travel with
+the live lane, in order with its entries, unless it has a large batch in flight. Then they take the control lane.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ from trizone.storagenode.replicas.appends import OutgoingAppend, append_to_wire,
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 METHOD = "Peer/Replicate"
+CONTROL_METHOD = "Peer/Control"
 BATCH_BYTES = 1 << 20
+LARGE_BYTES = 32 << 10
 PARTITIONS_PER_TURN = 256
 """The most partitions that one frame carries, or one turn of the event loop steps: beats must get through between."""
 RECONNECT_SECONDS = 0.1
@@ -48,6 +51,10 @@ class LinkListener(Protocol):
         """A lane reconnected. Batches in flight may be lost, and queued ones can now be sent."""
         ...
 
+    def has_control_lanes(self) -> bool:
+        """Whether the cluster's feature level allows them."""
+        ...
+
     def not_followed(self, link: PeerLink, partitions: tuple[int, ...]) -> None:
         """That node answered a beat without following these partitions."""
         ...
@@ -68,7 +75,9 @@ class LinkListener(Protocol):
 class AppendLane:
     """One stream, one batch in flight. `collect` makes the next batch, or nothing."""
 
-    def __init__(self, link: PeerLink, collect: Callable[[], list[OutgoingAppend]]) -> None:
+    def __init__(self, link: PeerLink, collect: Callable[[], list[OutgoingAppend]], method: str = METHOD) -> None:
+        self.bytes_in_flight = 0
+        self._method = method
         self._link = link
         self._collect = collect
         self._stream: Stream | None = None
@@ -82,6 +91,11 @@ class AppendLane:
         self.round_trip = 0.0
         self._collecting = False
         self._carried: dict[int, tuple[int, int]] = {}
+
+    @property
+    def is_open(self) -> bool:
+        """Whether frames can be sent."""
+        return self._stream is not None
 
     def push(self, frame: replication_pb2.PeerFrame) -> None:
         """Send this frame as soon as may be; it is lost when the peer is not connected."""
@@ -127,7 +141,7 @@ class AppendLane:
         """
         if not self._in_flight or sequence != self._sequence:
             return None
-        self._in_flight = False
+        self._in_flight, self.bytes_in_flight = False, 0
         self.round_trip = self._link.now() - self._sent_at
         self.kick()
         return self._carried
@@ -147,14 +161,15 @@ class AppendLane:
         """Keep the stream open and feed it, until cancelled."""
         while True:
             try:
-                self._stream = await self._link.open()
+                self._stream = await self._link.open(self._method)
             except TransportError:
                 await self._link.pause()
                 continue
             self._link.connected()
-            self._in_flight = False
+            self._in_flight, self.bytes_in_flight = False, 0
             self._sender = Sender(self._stream, self._messages, self._stream.close)
-            self._link.changed()
+            if self._method == METHOD:
+                self._link.changed()
             self._wake()
             try:
                 while (message := await self._stream.receive()) is not None:
@@ -183,6 +198,7 @@ class AppendLane:
                 self._sent_at = self._link.now()
                 self._carried = {append.partition: (append.from_replica, append.to_replica) for append, _ in appends}
                 messages.append(serialized(self._link.frame(), self._sequence, appends))
+                self.bytes_in_flight = len(messages[-1])
         return messages
 
 
@@ -204,6 +220,8 @@ class PeerLink:
         self._transport = transport
         self._live = AppendLane(self, self._collect_live)
         self._bulk = AppendLane(self, self._collect_bulk)
+        self._control = AppendLane(self, list, CONTROL_METHOD)
+        self._needs_control = asyncio.Event()
         self._dirty: dict[HostedReplica, int] = {}
         self._fetching: set[HostedReplica] = set()
         self._fetched: list[tuple[HostedReplica, Append]] = []
@@ -216,8 +234,20 @@ class PeerLink:
         return self._live.round_trip
 
     async def run(self) -> None:
-        """Keep both lanes up, until cancelled."""
-        await asyncio.gather(self._live.run(), self._bulk.run())
+        """Keep the lanes up, until cancelled."""
+        await asyncio.gather(self._live.run(), self._bulk.run(), self._run_control())
+
+    async def _run_control(self) -> None:
+        await self._needs_control.wait()
+        await self._control.run()
+
+    def _urgent_lane(self) -> AppendLane:
+        """The lane on which a frame waits behind no entries. The control lane opens with the first large batch."""
+        if self._live.bytes_in_flight + self._bulk.bytes_in_flight < LARGE_BYTES:
+            return self._live
+        if self._listener.has_control_lanes():
+            self._needs_control.set()
+        return self._control if self._control.is_open else self._live
 
     # --- sending ---
 
@@ -229,7 +259,7 @@ class PeerLink:
 
     def send(self, hosted: HostedReplica, message: Message) -> None:
         """Send a vote or an order after this turn of the event loop."""
-        self._live.push_vote(hosted.partition_id, message)
+        self._urgent_lane().push_vote(hosted.partition_id, message)
 
     def is_queued(self, hosted: HostedReplica) -> bool:
         """Whether the replica already waits for its place in a batch."""
@@ -248,13 +278,14 @@ class PeerLink:
         frame.beat.sequence = beat.sequence
         frame.beat.enrolled = beat.enrolled
         frame.beat.commits = beat.commits
-        self._live.push(frame)
+        self._urgent_lane().push(frame)
         if self._silent_since is None:
             self._silent_since = now  # silence counts only while a reply is outstanding
         elif now - self._silent_since > SILENT_SECONDS + stalled:
             self._silent_since = now
             self._live.reset()
             self._bulk.reset()
+            self._control.reset()
 
     def _collect_live(self) -> list[OutgoingAppend]:
         appends: list[OutgoingAppend] = []
@@ -340,9 +371,9 @@ class PeerLink:
         """An empty frame for that node."""
         return self._listener.frame(self.node)
 
-    async def open(self) -> Stream:
+    async def open(self, method: str) -> Stream:
         """A new stream. Raises TransportError."""
-        return await self._transport.open_stream(self.address, METHOD)
+        return await self._transport.open_stream(self.address, method)
 
     async def pause(self) -> None:
         """Wait before reconnecting."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from functools import partial
 from random import Random
 
@@ -86,7 +87,9 @@ class Peers:
         identity: Identity,
         timing: Timing,
         random: Random,
+        has_control_lanes: Callable[[], bool],
     ) -> None:
+        self.has_control_lanes = has_control_lanes
         self.leads: dict[int, LeaderBeats] = {}
         self.follows: dict[int, FollowerBeats] = {}
         self.lateness = Lateness(timing)

@@ -27,6 +27,9 @@ class PendingAnswers:
 
     def __init__(self) -> None:
         self._answers: dict[int, list[tuple[WriteResponder, WriteResult]]] = {}
+        self._sizes: dict[int, int] = {}
+        self.size = 0
+        """The bytes of the entries that replies wait for."""
         self.left_up_to = 0
         """Position of the last acknowledged entry. Every later read must see its effect."""
 
@@ -34,8 +37,10 @@ class PendingAnswers:
         """The number of uncommitted entries that replies may depend on."""
         return len(self._answers)
 
-    def expect(self, position: int, *answers: tuple[WriteResponder, WriteResult]) -> None:
-        """Register the replies for the entry proposed at this position."""
+    def expect(self, position: int, *answers: tuple[WriteResponder, WriteResult], size: int = 0) -> None:
+        """Register the replies for the entry of `size` bytes that was proposed at this position."""
+        self._sizes[position] = size
+        self.size += size
         self._answers[position] = list(answers)
 
     def join(self, position: int, asker: WriteResponder, reply: WriteResult) -> bool:
@@ -49,6 +54,7 @@ class PendingAnswers:
     def leave_up_to(self, position: int) -> None:
         """Send the replies for all entries up to this committed position."""
         while self._answers and (first := next(iter(self._answers))) <= position:
+            self.size -= self._sizes.pop(first)
             for asker, reply in self._answers.pop(first):
                 asker.write(reply)
             self.left_up_to = first
@@ -56,6 +62,7 @@ class PendingAnswers:
     def refuse_all(self, refusal: common_pb2.Refusal) -> None:
         """Refuse all pending replies. The next leader determines whether their entries commit."""
         answers, self._answers = self._answers, {}
+        self._sizes, self.size = {}, 0
         for askers in answers.values():
             for asker, _ in askers:
                 asker.refuse(refusal)

@@ -1,27 +1,46 @@
-"""Dispatches a router's requests to their replicas."""
+"""Dispatches a router's requests to their replicas, at once or through the stream's backlog."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import chain
+from math import inf
 
+from trizone.cluster.clock import Clock
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
+from trizone.storagenode.serving.backlog import TURN_SECONDS, Waiting
+from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import READS, ReadHandler
-from trizone.storagenode.serving.refusals import found_damaged, mismatch, refuse_again, refuse_damaged
+from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, mismatch, refuse_again, refuse_damaged
 from trizone.storagenode.serving.separate_writes import SeparateWrites
-from trizone.storagenode.serving.writes import WAITING_MAX, WriteHandler
+from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.store import StoreBroken
+
+REQUEST_BYTES = 1 << 10
+"""The memory that a waiting request takes besides its share of the message."""
+HELD_MAX = 20_000
+"""How many requests wait for a partition's seal. Routers send further ones again."""
 
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)
 _NO_SUCH_PARTITION = common_pb2.Refusal(reason=common_pb2.Refusal.NO_SUCH_PARTITION)
+_SETTLING = frozenset({"finish", "commits"})
+_BACKGROUND: dict[str, Callable[[storage_pb2.Request], bool]] = {
+    "query": lambda request: request.query.unmetered,  # exports
+    "writes": lambda request: request.writes.unmetered,  # imports and restores
+    "statistics": lambda request: bool(request.statistics.archive.items_from),  # the archive's snapshots
+    "digest": lambda _: True,  # comparisons of regions
+    "read_range": lambda _: True,
+}
+"""By kind of request: whether it is bulk work for which no client waits."""
 
 
 class Dispatcher:
@@ -35,6 +54,8 @@ class Dispatcher:
         writes: WriteHandler,
         space: DiskSpace,
         tasks: Tasks,
+        clock: Clock,
+        load: ServingLoad,
     ) -> None:
         """`find(partition)` returns this node's replica, and `expects` whether one is about to open."""
         self._expects = expects
@@ -43,23 +64,69 @@ class Dispatcher:
         self._writes = writes
         self._space = space
         self._tasks = tasks
+        self._clock = clock
+        self._load = load
+        self._turn_ends = inf
 
-    def dispatch(self, batch: storage_pb2.RequestBatch, connection: RouterConnection) -> int:
-        """Answer or start every request, and return their number. Each partition proposes its writes together."""
-        find = self._find
+    def dispatch(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
+        """Answer, start or queue the requests of a message of `size` bytes. Each partition proposes together."""
+        find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
+        end = self._turn_ends = connection.received_at + TURN_SECONDS
         gathered: dict[HostedReplica, None] = {}
-        calls = 0
-        for request in _requests(batch):
+        requests, calls = _requests(batch), 0
+        for request in requests:
             responder = Responder(connection, request)
             calls += responder.count or 1
-            hosted = find(request.partition)
+            hosted, kind = find(request.partition), request.WhichOneof("operation")
             if hosted is None:
-                responder.refuse(_NOT_READY if self._expects(request.partition) else _NO_SUCH_PARTITION)
+                self._refuse_missing(request, responder)
+            elif kind in _BACKGROUND and _BACKGROUND[kind](request):
+                self._defer(request, responder, size // len(requests), is_background=True)
+            elif (
+                connection.is_congested
+                or now() > end
+                or (queues and (request.partition, kind, False) in queues)
+                or not (kind in READS or kind in _SETTLING or has_room(hosted))
+            ):
+                self._defer(request, responder, size // len(requests))
             elif self.handle(hosted, request, responder):
                 gathered[hosted] = None
         for hosted in gathered:
             hosted.propose_gathered()
-        return calls
+        connection.owed += calls
+        self._load.requests += calls
+        if batch.cancelled:
+            connection.backlog.cancel(batch.cancelled)
+
+    def _defer(
+        self, request: storage_pb2.Request, responder: Responder, size: int, *, is_background: bool = False
+    ) -> None:
+        kind = request.WhichOneof("operation")
+        seconds = inf if kind in _SETTLING else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # groups have none
+        step, give_up = partial(self._resume, request, responder), partial(responder.refuse, DEADLINE)
+        until = responder.received_at + seconds
+        stands_alone = not request.count and kind not in _SETTLING  # a group has the id of its first call
+        waiting = Waiting(request.id, step, give_up, until, size + REQUEST_BYTES, stands_alone, is_background)
+        if kind in READS:
+            waiting.rank = request.request_id
+        elif kind not in _SETTLING:
+            waiting.may_run = partial(self._may_write, request.partition)
+        responder.connection.backlog.add((request.partition, kind, is_background), waiting)
+
+    def _may_write(self, partition: int) -> bool:
+        hosted = self._find(partition)
+        return hosted is None or self._writes.has_room(hosted)
+
+    def _resume(self, request: storage_pb2.Request, responder: Responder) -> bool:
+        self._turn_ends = self._clock.boottime() + TURN_SECONDS
+        if (hosted := self._find(request.partition)) is None:
+            self._refuse_missing(request, responder)
+        elif self.handle(hosted, request, responder):
+            hosted.propose_gathered()
+        return True
+
+    def _refuse_missing(self, request: storage_pb2.Request, responder: Responder) -> None:
+        responder.refuse(_NOT_READY if self._expects(request.partition) else _NO_SUCH_PARTITION)
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
         """Answer a request or queue its proposal. Returns True if `propose_gathered` must be called."""
@@ -68,7 +135,7 @@ class Dispatcher:
         if reads:
             hosted.applying.flush()
         if hosted.held is not None:
-            if len(hosted.held) < WAITING_MAX:
+            if len(hosted.held) < HELD_MAX:
                 hosted.held.append(partial(refuse_again, hosted, request, responder))
             else:
                 refuse_again(hosted, request, responder)
@@ -91,15 +158,23 @@ class Dispatcher:
         return False
 
     def _separately(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-        handle = partial(self.handle, hosted)
+        handle = partial(self._handle_in_time if responder.count else self.handle, hosted)
         return SeparateWrites(request, responder, handle, hosted.propose_gathered, self._tasks).start()
+
+    def _handle_in_time(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+        """One call out of a group. A hundred small updates of large items would take too long for one turn."""
+        if self._clock.boottime() <= self._turn_ends:
+            return self.handle(hosted, request, responder)
+        self._defer(request, responder, request.ByteSize())
+        return False
 
 
 def refuse_stranger(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
     """Refuse the requests of a router from another cluster."""
     for request in _requests(batch):
+        connection.owed += request.count or 1
         Responder(connection, request).refuse(_WRONG_CLUSTER)
 
 
-def _requests(batch: storage_pb2.RequestBatch) -> Iterable[storage_pb2.Request]:
-    return chain(batch.requests, *map(requests_of, batch.groups)) if batch.groups else batch.requests[:]
+def _requests(batch: storage_pb2.RequestBatch) -> Sequence[storage_pb2.Request]:
+    return list(chain(batch.requests, *map(requests_of, batch.groups))) if batch.groups else batch.requests[:]

@@ -2,46 +2,35 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
+from functools import partial
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.followers.archive_feed import ArchiveFeeds
 from trizone.storagenode.followers.propagation import Propagation
 from trizone.storagenode.followers.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.serving.read_pacing import ReadPace
-from trizone.storagenode.serving.refusals import found_damaged, refuse_again
+from trizone.storagenode.serving.backlog import Waiting
+from trizone.storagenode.serving.load import ServingLoad
+from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, refuse_again
 from trizone.storagenode.state import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.storage.store import StoreBroken
 
-Refusal = common_pb2.Refusal
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
 """The request kinds that replicators send."""
 READS = REGION_KINDS | {"get", "transact_get", "query", "read_stream", "statistics"}
 
 
 class ReadHandler:
-    """The read path of all replicas of a node. Long reads pause between slices while `is_busy`."""
+    """The read path of all replicas of a node. A read that needs more than one slice goes on in the backlog."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        tasks: Tasks,
-        is_busy: Callable[[], bool],
-        regions: Regions,
-        propagation: Propagation,
-        archive: ArchiveFeeds,
-    ) -> None:
-        self._clock = clock
-        self._tasks = tasks
-        self._is_busy = is_busy
+    def __init__(self, load: ServingLoad, regions: Regions, propagation: Propagation, archive: ArchiveFeeds) -> None:
+        self._load = load
         self._regions = regions
         self._propagation = propagation
         self._archive = archive
@@ -118,7 +107,12 @@ class ReadHandler:
             responder.query(reply, page.rows)
             return True
 
-        self._in_slices(hosted, query_slice, request.deadline_ms, responder)
+        if not query_slice():
+            is_scan = query.start[: HASH_SIZE // 2] != query.end[: HASH_SIZE // 2]  # a Query may end at the next hash
+            size = sum(map(len, page.items)) + len(page.last_body)
+            if not self._load.has_room_for(size):
+                page, size = PartitionPage(), 0
+            self._go_on(hosted, request, responder, query_slice, size, (is_scan, query.unmetered))
 
     def _read_stream(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
         wanted = request.read_stream
@@ -139,27 +133,39 @@ class ReadHandler:
             responder.stream(reply)
             return True
 
-        self._in_slices(hosted, read_slice, request.deadline_ms, responder)
+        if not read_slice():
+            assert reply is not None
+            size = reply.ByteSize()
+            if not self._load.has_room_for(size):
+                reply, size = None, 0
+            self._go_on(hosted, request, responder, read_slice, size, "stream")
 
-    def _in_slices(
-        self, hosted: HostedReplica, work: Callable[[], bool], deadline_ms: int, responder: Responder
+    def _go_on(
+        self,
+        hosted: HostedReplica,
+        request: storage_pb2.Request,
+        responder: Responder,
+        work: Callable[[], bool],
+        size: int,
+        kind: Hashable,
     ) -> None:
-        """Run `work` in slices until it has answered the request. Strong reads recheck the lease for each slice."""
-        if not work():
-            until = self._clock.boottime() + deadline_ms / 1000
-            self._tasks.essential(self._go_on(hosted, work, until, responder))
+        """Run `work`, which holds `size` bytes, until it has answered. Reads of one table and `kind` share a queue."""
+        state = hosted.partition
 
-    async def _go_on(self, hosted: HostedReplica, work: Callable[[], bool], until: float, responder: Responder) -> None:
-        finished = False
-        pace = ReadPace(self._clock.boottime())
-        try:
-            while not finished:
-                await asyncio.sleep(0)
-                if rest := pace.rest(self._clock.boottime(), is_busy=self._is_busy()):
-                    await asyncio.sleep(rest)
-                if self._clock.boottime() > until:
-                    responder.refuse(Refusal(reason=Refusal.DEADLINE))
-                    return
-                finished = work()
-        except (CorruptItem, StoreBroken) as error:
-            found_damaged(hosted, error, responder)
+        def step() -> bool:
+            if hosted.dropped or hosted.partition is not state:
+                responder.refuse(hosted.not_serving())
+                return True
+            try:
+                return work()
+            except (CorruptItem, StoreBroken) as error:
+                found_damaged(hosted, error, responder)
+                return True
+
+        until, give_up = responder.received_at + request.deadline_ms / 1000, partial(responder.refuse, DEADLINE)
+        size += request.ByteSize()
+        waiting = Waiting(
+            request.id, step, give_up, until, size, may_be_cancelled=True, is_background=request.query.unmetered
+        )
+        waiting.rank = request.request_id
+        responder.connection.backlog.add((request.table, kind), waiting, is_long=True)

@@ -12,6 +12,7 @@ from trizone.storagenode.state.decisions import failure
 from trizone.storagenode.storage.store import StoreBroken
 
 Refusal = common_pb2.Refusal
+DEADLINE = Refusal(reason=Refusal.DEADLINE)
 
 
 def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.Refusal | None:

@@ -6,11 +6,12 @@ from collections.abc import Callable
 
 from trizone.cluster.clock import Clock
 from trizone.cluster.tasks import Tasks
-from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.space.pressure import Pressure
@@ -19,9 +20,11 @@ from trizone.storagenode.state.decisions import Separately, failure
 from trizone.storagenode.state.deduplication import reply_from
 from trizone.storagenode.state.partition import Propose, Repeat
 
-Refusal = common_pb2.Refusal
-WAITING_MAX = 20_000
-"""Maximum writes in flight per partition. Beyond it, routers are asked to back off."""
+ENTRY_BYTES = 512
+"""The memory that an entry in flight takes besides its payload."""
+PARTITION_BYTES_MAX = 8 << 20
+NODE_BYTES_MAX = 32 << 20
+"""Writes wait while a partition's uncommitted entries, those of all, or the log's unflushed ones have this size."""
 
 
 class WriteHandler:
@@ -34,20 +37,30 @@ class WriteHandler:
         log: EntryReader,
         pressure: Pressure,
         find: Callable[[int], HostedReplica | None],
+        unflushed_bytes: Callable[[], int],
     ) -> None:
         self._find = find
         self._clock = clock
         self._tasks = tasks
         self._log = log
         self._pressure = pressure
+        self._unflushed_bytes = unflushed_bytes
+        self._writing: set[PendingAnswers] = set()
+        self._bytes = 0  # at least what waits; counted anew when it reaches the limit
+
+    def has_room(self, hosted: HostedReplica) -> bool:
+        """Whether a write may be decided now, or has to wait for earlier ones."""
+        if self._bytes >= NODE_BYTES_MAX:
+            self._writing = {each for each in self._writing if each.size}
+            self._bytes = max(sum(each.size for each in self._writing), self._unflushed_bytes())
+        if self._bytes < NODE_BYTES_MAX:
+            return hosted.answers.size < PARTITION_BYTES_MAX
+        return not hosted.replica.may_write() or self._pressure.limits_writes  # a refusal need not wait
 
     def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool | Separately:
         """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""
         if not hosted.replica.may_write():
             responder.refuse(hosted.not_serving())
-            return False
-        if len(hosted.answers) >= WAITING_MAX:
-            responder.refuse(hosted.refusal(Refusal.OVERLOADED))
             return False
         if self._pressure.limits_writes and (
             refusal := self._pressure.refusal(hosted, grows=grows_data(request, hosted.partition.schema))
@@ -59,7 +72,10 @@ class WriteHandler:
         decision = hosted.partition.decide(request, wall_ms, position)
         if isinstance(decision, Propose):
             hosted.payloads.append(decision.payload)
-            hosted.answers.expect(position, (responder, decision.reply))
+            size = len(decision.payload) + ENTRY_BYTES
+            hosted.answers.expect(position, (responder, decision.reply), size=size)
+            self._writing.add(hosted.answers)
+            self._bytes += size
             return True
         if isinstance(decision, Separately):
             return decision

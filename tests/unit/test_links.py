@@ -8,10 +8,20 @@ from contextlib import asynccontextmanager, suppress
 from types import SimpleNamespace
 from typing import Any, cast
 
+import pytest
+
+from tests.unit.router_fakes import settle
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.heartbeats import LeaderBeats
-from trizone.replication.messages import Append, AppendReply, VoteRequest
-from trizone.storagenode.replicas.links import PARTITIONS_PER_TURN, SILENT_SECONDS, UNANSWERED_SECONDS, PeerLink
+from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
+from trizone.storagenode.replicas.links import (
+    BATCH_BYTES,
+    CONTROL_METHOD,
+    PARTITIONS_PER_TURN,
+    SILENT_SECONDS,
+    UNANSWERED_SECONDS,
+    PeerLink,
+)
 
 PARTITION, OURS, THEIRS = 7, 11, 12
 ACCEPTED = replication_pb2.Appended(
@@ -77,12 +87,16 @@ class Replica:
 
 
 @asynccontextmanager
-async def linked(replica: Replica, now: Callable[[], float] = lambda: 0.0) -> AsyncIterator[tuple[PeerLink, Pipe]]:
+async def linked(
+    replica: Replica, now: Callable[[], float] = lambda: 0.0, control: Pipe | None = None
+) -> AsyncIterator[tuple[PeerLink, Pipe]]:
     """A running link on whose far end sits the test; the pipe of its live lane."""
     pipes: list[Pipe] = []
     both = asyncio.Event()
 
     async def open_stream(address: str, method: str) -> Pipe:  # noqa: ARG001
+        if method == CONTROL_METHOD:
+            return control
         pipes.append(Pipe())
         if len(pipes) == 2:
             both.set()
@@ -92,6 +106,7 @@ async def linked(replica: Replica, now: Callable[[], float] = lambda: 0.0) -> As
         frame=lambda node: replication_pb2.PeerFrame(to_node=node),
         connected=lambda link: None,  # noqa: ARG005
         lane_changed=lambda link: None,  # noqa: ARG005
+        has_control_lanes=lambda: control is not None,
         accepts=lambda frame: True,  # noqa: ARG005
         hosted=lambda partition, id_: replica if (partition, id_) == (PARTITION, OURS) else None,
     )
@@ -234,3 +249,23 @@ async def test_a_stall_of_this_node_is_no_reason_to_reconnect() -> None:
         assert not pipe.closed.is_set()
         link.beat()
         assert pipe.closed.is_set()
+
+
+@pytest.mark.parametrize(
+    ("size", "allowed", "passes"), [(BATCH_BYTES, True, True), (BATCH_BYTES, False, False), (9, True, False)]
+)
+async def test_a_beat_passes_a_large_batch_once_the_feature_level_allows(
+    size: int, allowed: bool, passes: bool
+) -> None:
+    replica, control = Replica(), Pipe()
+    replica.append_for = lambda peer, _: Append(OURS, peer, 1, 0, 0, (Entry(1, 1, bytes(size)),), 0)
+    async with linked(replica, control=control if allowed else None) as (link, live):
+        link.wake(cast("Any", replica), THEIRS)
+        await live.next_appends()
+        link.beats.enrol(PARTITION, epoch=1)
+        link.beat()
+        await live.sent.get()  # the control lane opens only now
+        await settle()
+        link.beat()
+        await settle()
+        assert (control.sent.qsize(), live.sent.qsize()) == ((1, 0) if passes else (0, 1))

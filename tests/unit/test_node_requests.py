@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
+from tests.simulation.virtual_loop import run_virtual
 from tests.unit.router_fakes import ManualClock
 from trizone.cluster.requests.writes import single_requests
+from trizone.cluster.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.requests import TELL_SECONDS, Responder, RouterConnection
+from trizone.storagenode.serving.load import ServingLoad
 
 
 class Router:
@@ -40,6 +44,10 @@ class Router:
         """Nothing is left open."""
 
 
+def connected(router, clock) -> RouterConnection:
+    return RouterConnection(router, clock, 1.0, Tasks(), ServingLoad(clock), lambda: False)
+
+
 def batch(*ids: int) -> storage_pb2.RequestBatch:
     requests = [storage_pb2.Request(id=id_, request_id=f"R{id_}", partition=7, get={}) for id_ in ids]
     return storage_pb2.RequestBatch(requests=requests)
@@ -48,11 +56,11 @@ def batch(*ids: int) -> storage_pb2.RequestBatch:
 async def test_replies_that_are_made_together_leave_together() -> None:
     router, clock = Router(batch(1, 2, 3)), ManualClock()
 
-    def handle(requests: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+    def handle(requests: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
         for request in requests.requests:
             Responder(connection, request).item(storage_pb2.ItemReply(size=request.id))
 
-    await RouterConnection(router, clock, 1.0).serve(handle)
+    await connected(router, clock).serve(handle)
     assert router.messages == 1
     assert [(reply.id, reply.item.size, reply.node_ms) for reply in router.replies] == [(1, 1, 0), (2, 2, 0), (3, 3, 0)]
 
@@ -63,12 +71,12 @@ async def test_a_router_hears_how_long_its_request_was_here(
 ) -> None:
     router, clock = Router(batch(1)), ManualClock()
 
-    def handle(requests: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+    def handle(requests: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
         responder = Responder(connection, requests.requests[0])
         clock.now += seconds
         responder.item(storage_pb2.ItemReply())
 
-    await RouterConnection(router, clock, 1.0).serve(handle)
+    await connected(router, clock).serve(handle)
     assert [reply.node_ms for reply in router.replies] == [told]
     lines = [vars(record) for record in caplog.records if record.msg == "a request was slow"]
     assert [(line["request_id"], line["operation"], line["partition"]) for line in lines] == [("R1", "get", 7)] * logged
@@ -79,13 +87,49 @@ async def test_a_group_is_answered_as_a_whole_or_write_by_write(caplog: pytest.L
     group = storage_pb2.Request(id=4, count=2, partition=7, request_id="R4 R5", writes=writes)
     router, clock = Router(storage_pb2.RequestBatch(requests=[group])), ManualClock()
 
-    def handle(_: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+    def handle(_: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
         responder = Responder(connection, group)
         clock.now += 1.5
         responder.for_part(single_requests(group)[1]).refuse(common_pb2.Refusal())
         responder.write(storage_pb2.TransactReply(old_sizes=[3, 0]))
 
-    await RouterConnection(router, clock, 1.0).serve(handle)
+    await connected(router, clock).serve(handle)
     assert [(reply.id, reply.count, reply.node_ms) for reply in router.replies] == [(5, 0, 1_500), (4, 2, 1_500)]
     lines = [vars(record) for record in caplog.records if record.msg == "a request was slow"]
     assert [(line["request_id"], line["operation"]) for line in lines] == [("R5", "put"), ("R4 R5", "writes")]
+
+
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_a_node_shows_life_only_while_it_owes_a_reply_and_its_disk_works(is_stuck: bool) -> None:
+    async def main() -> None:
+        router, clock, held = Router(batch(1)), ManualClock(), []
+        router.answered = Mock(wait=asyncio.Event().wait)
+
+        def handle(requests: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
+            connection.owed += 1
+            held.append(Responder(connection, requests.requests[0]))
+
+        tasks = Tasks()
+        tasks.essential(RouterConnection(router, clock, 9, tasks, ServingLoad(clock), lambda: is_stuck).serve(handle))
+        await asyncio.sleep(1.05)
+        assert router.messages == (0 if is_stuck else 10)
+        router.messages = 0
+        held[0].item(storage_pb2.ItemReply())
+        await asyncio.sleep(5)
+        assert router.messages == 1
+
+    run_virtual(main())
+
+
+async def test_a_flood_of_slow_requests_does_not_flood_the_log(caplog: pytest.LogCaptureFixture) -> None:
+    router, clock = Router(batch(*range(1, 101)), batch(101)), ManualClock()
+
+    def handle(requests: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
+        responders = [Responder(connection, request) for request in requests.requests]
+        clock.now += 2
+        for responder in responders:
+            responder.item(storage_pb2.ItemReply())
+
+    router.answered = Mock(wait=lambda: asyncio.sleep(0))
+    await connected(router, clock).serve(handle)
+    assert [getattr(record, "omitted", 0) for record in caplog.records] == [0] * 5 + [95]

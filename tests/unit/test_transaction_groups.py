@@ -150,10 +150,12 @@ def test_a_damaged_item_fails_only_the_prepare_that_names_it(monkeypatch):
     damage = Damage("a row fails its checksum", beyond_repair=True)
     hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, damage=damage, partition=leader.partition)
     writes = Mock(write=lambda _, request, __: isinstance(leader.decide(request), Propose))
-    group, router = together(FIRST, SECOND), Mock()
+    group, router = together(FIRST, SECOND), Mock(received_at=0.0, is_congested=False, owed=0, backlog=Mock(queues={}))
     group.id, group.schema_version, group.request_id = 7, TABLE.schema_version, "first second"
-    dispatcher = Dispatcher(lambda _: hosted, None, None, writes, Mock(short=False), None)
-    dispatcher.dispatch(storage_pb2.RequestBatch(requests=[group]), router)
+    dispatcher = Dispatcher(
+        lambda _: hosted, None, None, writes, Mock(short=False), None, Mock(boottime=lambda: 0.0), Mock(requests=0)
+    )
+    dispatcher.dispatch(storage_pb2.RequestBatch(requests=[group]), 100, router)
     leader.apply()
     ((responder, result, _),) = [call.args for call in router.reply.call_args_list]
     assert (responder.id, responder.count, result) == (7, 0, storage_pb2.Reply.FAILURE_FIELD_NUMBER)
