@@ -46,10 +46,31 @@ class RouterMetrics(Collector):
         for outcome, count in router.executor.index_waits.outcomes.items():
             waits.add_metric((outcome,), count)
         yield waits
+        yield from _overload(router)
         yield _gauge("connections", "Open connections of clients.", router.connections)
         yield _gauge("calls_outstanding", "Calls to storage nodes under way.", router.executor.outstanding)
         yield _gauge("catalog_version", "Version of the catalog in use.", router.catalog.topology.version)
         yield _gauge("catalog_watched", "1 while auto-admin tells of changes.", int(router.catalog.watching))
+
+
+def _overload(router: Router) -> Iterable[Metric]:
+    queue, intake, replies = router.queue, router.intake, router.replies
+    refusals = CounterMetricFamily(
+        "trizone_router_overload_refusals", "Requests that were refused for overload.", labels=("reason",)
+    )
+    for reason, count in queue.refused.items():
+        refusals.add_metric((reason,), count + (intake.refused if reason == "full" else 0))
+    yield refusals
+    yield _gauge("requests_waiting", "Requests that wait for their turn.", queue.fair.waiting + intake.waiting)
+    yield _gauge("waiting_bytes", "Bytes of requests that wait or arrive.", queue.fair.waiting_bytes + intake.arriving)
+    yield _gauge("unsent_reply_bytes", "Bytes of replies that clients have not read.", replies.size)
+    yield _counter("waited_seconds", "The time that served requests waited for their turn.", queue.waited_seconds)
+    yield _counter("slow_readers_closed", "Connections closed for not reading their replies.", replies.disconnected)
+    yield _counter("retries_postponed", "Retries that waited for the budget.", router.executor.retries.postponed)
+
+
+def _counter(name: str, help: str, value: float) -> CounterMetricFamily:  # noqa: A002
+    return CounterMetricFamily(f"trizone_router_{name}", help, value)
 
 
 def _gauge(name: str, help: str, value: int) -> GaugeMetricFamily:  # noqa: A002

@@ -22,10 +22,12 @@ from trizone.cluster.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import PartitionSplitError
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
+from trizone.cluster.slow_log import SlowLog
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
-from trizone.dynamo.errors import ApiError, internal, unknown_operation
+from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.context import RequestContext
@@ -35,6 +37,7 @@ from trizone.router.http_messages import (
     HttpResponse,
     Respond,
     error_body,
+    may_be_retry,
     plain_response,
 )
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
@@ -44,7 +47,6 @@ from trizone.router.shapes.validation import OperationShape
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
-    from trizone.cluster.requests.executor import Executor
     from trizone.router.access.guard import Guard, Principal
     from trizone.router.catalog import RouterCatalog
 
@@ -53,7 +55,7 @@ SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of 
 REQUEST_ID_LENGTH = 52  # as on DynamoDB
 FIRST_NUMBER = 1_000_000_000
 """The first request number. It keeps ids at a fixed length for a long time without padding."""
-
+_READING = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Describe", "List")
 
 _log = logging.getLogger(__name__)
 
@@ -135,6 +137,8 @@ class Gateway:
         self._admin_pages = admin_pages or {}
         self._observer = observer or Unobserved()
         self._slow_seconds = slow_seconds
+        self._slow_log = SlowLog(_log)
+        self._deadline_seconds = min(settings.retry_seconds, REQUEST_TIME_MAX) if settings else REQUEST_TIME_MAX
         self._prefix = _base32(random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         self._feed = request_feed.RequestFeed(self._prefix, clock)
         self._unsupported = UnsupportedOperations()
@@ -152,10 +156,18 @@ class Gateway:
             else:
                 respond(plain_response(received, request_id, self._settings.console_url if self._settings else ""))
             return
-        journey = _RequestHandler(self, request_id, self._clock.boottime(), respond)
+        received.request_id = request_id
+        journey = _RequestHandler(self, received, self._clock.boottime(), respond)
+        if received.waited:
+            self._executor.clients.shorten(
+                request_id, self._clock.boottime() + self._deadline_seconds - received.waited
+            )
         try:
             shape, journey.plan = self._named(received, journey)
             journey.operation = shape.operation
+            if received.is_refused:
+                writes = not shape.operation.startswith(_READING)
+                raise overloaded(may_have_written=writes and may_be_retry(received.headers))
             account, journey.caller = self._authenticated(received)
             journey.body = body = decoded(received.body, shape)
             shape.validate(body)
@@ -167,6 +179,11 @@ class Gateway:
             journey.fail(error)
         except Exception:
             journey.fail_unexpectedly()
+
+    def abandon(self, received: HttpRequest) -> None:
+        """Drop what can be dropped of an unanswered request whose client has gone."""
+        if received.request_id:
+            self._executor.clients.abandon(received.request_id)
 
     async def close(self) -> None:
         """Cancel the tasks of requests in flight, whose clients no longer wait."""
@@ -298,6 +315,7 @@ class _RequestHandler:
     __slots__ = (
         "_began",
         "_gateway",
+        "_received",
         "_respond",
         "body",
         "caller",
@@ -314,11 +332,12 @@ class _RequestHandler:
     context: RequestContext
     reply: Callable[[storage_pb2.Reply], bytes]
 
-    def __init__(self, gateway: Gateway, request_id: str, began: float, respond: Respond) -> None:
+    def __init__(self, gateway: Gateway, received: HttpRequest, began: float, respond: Respond) -> None:
         self._gateway = gateway
         self._began = began
         self._respond = respond
-        self.request_id = request_id
+        self._received = received
+        self.request_id = received.request_id
         self.operation = ""
         self.caller: Principal | None = None
         self.body: dict[str, Any] = _NOTHING
@@ -376,11 +395,11 @@ class _RequestHandler:
         _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.operation})
         self.fail(internal())
 
-    def _tell_slow(self, status: int, error: str, seconds: float) -> None:
-        """Log a slow request. Time not spent on the replying node went to retries, waiting for a leader, or queueing in
-        this process.
+    def _slow_line(self, status: int, error: str, seconds: float) -> dict[str, object]:
+        """Describe a slow request. Time not spent on the replying node went to retries, waiting for a leader, or
+        queueing in this process.
         """
-        told = {
+        told: dict[str, object] = {
             "request_id": self.request_id,
             "operation": self.operation,
             "table": self._table(),
@@ -389,9 +408,11 @@ class _RequestHandler:
             "seconds": round(seconds, 3),
             "replans": self.replans,
         }
+        if self._received.waited:
+            told["waited_seconds"] = round(self._received.waited, 3)
         if self.node_ms:
             told |= {"node_seconds": self.node_ms / 1000, "elsewhere_seconds": round(seconds - self.node_ms / 1000, 3)}
-        _log.warning("a request was slow", extra=told)
+        return told
 
     def _table(self) -> str:
         """The table that the request names, "" if it names none, several, or anything else."""
@@ -401,11 +422,14 @@ class _RequestHandler:
     def _answer(self, answer: HttpResponse, error: str) -> None:
         gateway = self._gateway
         seconds = gateway._clock.boottime() - self._began
-        gateway._observer.answered(self.operation, self._table(), answer.status, error, seconds)
+        received = self._received
+        if received.waited or received.has_left:
+            gateway._executor.clients.pop(self.request_id, None)
+        gateway._observer.answered(self.operation, self._table(), answer.status, error, seconds + received.waited)
         if seconds >= gateway._slow_seconds:
-            self._tell_slow(answer.status, error, seconds)
+            gateway._slow_log.add(self._began + seconds, partial(self._slow_line, answer.status, error, seconds))
         if gateway._feed.watched:
-            self._record(answer, error, seconds)
+            self._record(answer, error, seconds + received.waited)
         self._respond(answer)
 
     def _record(self, answer: HttpResponse, error: str, seconds: float) -> None:

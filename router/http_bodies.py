@@ -1,4 +1,4 @@
-"""The bytes of HTTP responses, and of compressed requests. `http` handles the connections."""
+"""The bytes of HTTP responses, and of compressed requests. `http_connection` handles the connections."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from trizone.dynamo.checksum import crc32
 from trizone.router.content_coding import COMPRESSED_SIZE_MIN, accepted_coding, compress, decompress
-from trizone.router.http_messages import HttpResponse
+from trizone.router.http_messages import HttpRequest, HttpResponse
 
 REASONS = {
     200: b"OK",
@@ -48,16 +48,19 @@ def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes
     return head, body
 
 
-def inflate(body: bytes, coding: bytes, size_max: int) -> bytes | HttpResponse:
-    """The decompressed body, or the error response if it is invalid or too large.
+def inflate_request(request: HttpRequest, size_max: int) -> HttpResponse | None:
+    """Decompress the request's body. Returns the error response if it is invalid or too large.
 
     DynamoDB accepts gzip and deflate. It returns InternalServerError for invalid data and unknown codings (Alternator's
     server.cc, whose tests are run against DynamoDB).
     """
-    inflated = decompress(body, coding, size_max)
+    inflated = decompress(request.body, request.headers[b"content-encoding"], size_max)
     if inflated is None:
         return refusal(500, "The body is not in its content coding.", "InternalServerError")
-    return too_large() if len(inflated) > size_max else inflated
+    if len(inflated) > size_max:
+        return too_large()
+    request.sent, request.body = request.body, inflated
+    return None
 
 
 def too_large() -> HttpResponse:

@@ -24,6 +24,9 @@ class HttpRequest(msgspec.Struct):
     """An HTTP request with its complete, decompressed body. Header names are in lower case.
 
     `sent` is the raw body if it differs from `body`. `address` is the client's, or "". `secure` means HTTPS.
+
+    The other fields tell the gateway of overload: the seconds for which the request has `waited`, whether it
+    `is_refused`, and whether its client `has_left`. The gateway sets `request_id`.
     """
 
     method: bytes
@@ -33,6 +36,25 @@ class HttpRequest(msgspec.Struct):
     sent: bytes | None = None
     address: str = ""
     secure: bool = False
+    waited: float = 0.0
+    is_refused: bool = False
+    has_left: bool = False
+    request_id: str = ""
+    release: Callable[[], None] | None = None
+
+    def leave_intake(self) -> None:
+        """The request no longer waits, so another large body may be read."""
+        if self.release is not None:
+            self.release()
+            self.release = None
+
+
+def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
+    """Whether an SDK may have sent this request before. They number their attempts in `amz-sdk-request`."""
+    attempt = headers.get(b"amz-sdk-request")
+    if attempt is None:
+        return b"amz-sdk-invocation-id" in headers
+    return b"attempt=1" not in attempt.replace(b" ", b"").split(b";")
 
 
 class HttpResponse(msgspec.Struct):
@@ -48,6 +70,7 @@ NO_REPLY = HttpResponse(0, b"", "")
 """Closes the connection in place of a response."""
 
 Respond: TypeAlias = Callable[[HttpResponse], None]
+Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
 
 
 _WITH_CAPITAL_MESSAGE = frozenset(

@@ -16,6 +16,7 @@ from trizone.cluster.https import HttpsContext
 from trizone.cluster.listener import Listener, bind
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.random_source import RandomSource
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.sealing import Keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.tasks import Tasks
@@ -31,6 +32,7 @@ from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
 from trizone.router.hot_keys import HotKeyReader
 from trizone.router.http import HttpServer
+from trizone.router.http_buffers import UnsentReplies
 from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.limits import Limits
@@ -46,6 +48,8 @@ from trizone.router.workers import WORKERS
 
 REFRESH_SECONDS = 1.0
 """The interval between checks for a new certificate."""
+WAIT_SHARE = 0.8
+"""The share of its time that a request may wait in the router. The rest lets it finish once it has started."""
 FINISH_SECONDS = 4.0
 """The grace period for requests in flight at shutdown."""
 
@@ -114,8 +118,18 @@ class Router:
         )
         # Where every request is signed by a user, a page can do nothing that its user may not.
         cross_origin = CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins)
+        self.replies = UnsentReplies()
+        wait_seconds = WAIT_SHARE * min(settings.retry_seconds, REQUEST_TIME_MAX)
+        self.queue = RequestQueue(
+            cross_origin.guarding(self._gateway.handle),
+            clock,
+            lambda: self.executor.outstanding,
+            self.replies,
+            wait_seconds=wait_seconds,
+            body_max=settings.max_body,
+        )
         self._http = HttpServer(
-            RequestQueue(cross_origin.guarding(self._gateway.handle)).add,
+            self.queue.add,
             clock,
             headers_max=settings.max_headers,
             body_max=settings.max_body,
@@ -123,8 +137,12 @@ class Router:
             idle_seconds=settings.idle_seconds,
             bodies_max=settings.bodies_max,
             limits=self.limits,
+            wait_seconds=wait_seconds,
+            replies=self.replies,
+            abandon=self._gateway.abandon,
             cross_origin=cross_origin,
         )
+        self.intake = self._http.intake
         self._https = (
             HttpsContext(settings.https_certificate, settings.https_key) if settings.https_certificate else None
         )

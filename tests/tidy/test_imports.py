@@ -69,7 +69,7 @@ ONLY_IN = {
     "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
     "obstore": ("cluster/objects/s3.py",),
     "amazon": ("router/formats/ion_parser.py", "router/formats/ion_rows.py"),
-    "httptools": ("router/http.py",),
+    "httptools": ("router/http_connection.py",),
     "isal": (
         "cluster/archive/encoding.py",
         "dynamo/checksum.py",

@@ -10,7 +10,9 @@ from typing import Any, cast
 import orjson
 
 from tests.unit.router_fakes import ManualClock
-from trizone.router.http import HttpConnection, HttpServer
+from trizone.router.http import HttpServer
+from trizone.router.http_bodies import inflate_request
+from trizone.router.http_connection import HttpConnection
 from trizone.router.http_messages import HttpRequest, HttpResponse, Respond
 
 
@@ -75,10 +77,19 @@ class Client:
         self.received: list[HttpRequest] = []
         self.responds: list[Respond] = []
         self._hold = hold
-        self.server = HttpServer(handle or self._handle, self.clock, **bounds)
+        self._inner = handle or self._handle
+        self.abandoned: list[HttpRequest] = []
+        self.server = HttpServer(self._inflating, self.clock, abandon=self.abandoned.append, **bounds)
         self.transport = FakeTransport()
         self.connection = HttpConnection(self.server)
         self.connection.connection_made(cast(Any, self.transport))
+
+    def _inflating(self, received: HttpRequest, respond: Respond) -> None:
+        """What the request queue does for a compressed body, at once."""
+        if b"content-encoding" in received.headers and (error := inflate_request(received, self.server.body_max)):
+            respond(error)
+        else:
+            self._inner(received, respond)
 
     def _handle(self, received: HttpRequest, respond: Respond) -> None:
         self.received.append(received)

@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 
 from tests.unit.router_http import Client, FakeTransport, post
-from trizone.router.http import HttpConnection
+from trizone.router.http_connection import HttpConnection
 from trizone.router.limits import Limits, client_of
 
 
@@ -85,13 +85,13 @@ def test_bodies_that_arrive_are_bounded_together() -> None:
     other.connection_made(cast(Any, transport))
     other.data_received(head + b"x" * 80)
     assert transport.written.startswith(b"HTTP/1.1 503 ")
-    assert client.server.arriving == 80
+    assert client.server.intake.arriving == 80
     client.send(b"x" * 10)
     assert client.answer.status == 200
-    assert client.server.arriving == 0
+    assert client.server.intake.arriving == 0
     client.send(head + b"x" * 80)
     client.connection.connection_lost(None)
-    assert client.server.arriving == 0
+    assert client.server.intake.arriving == 0
 
 
 def test_the_body_as_it_came_is_there_to_be_verified() -> None:

@@ -9,7 +9,7 @@ import zlib
 import pytest
 
 from tests.unit.router_http import Client, post
-from trizone.router.http import PIPELINED_MAX
+from trizone.router.http_connection import PIPELINED_MAX
 
 MIB = 1 << 20
 
@@ -113,7 +113,7 @@ def test_nothing_is_read_after_the_last_request() -> None:
     assert client.transport.closed
 
 
-def test_a_half_closed_connection_gets_its_answers() -> None:
+async def test_a_half_closed_connection_gets_its_answers() -> None:
     client = Client(hold=True)
     client.send(post())
     assert client.connection.eof_received()
@@ -384,7 +384,7 @@ def test_a_client_that_lingers_too_long_is_cut_off() -> None:
     assert client.transport.aborted
 
 
-def test_a_client_that_has_sent_all_is_not_lingered_for() -> None:
+async def test_a_client_that_has_sent_all_is_not_lingered_for() -> None:
     client = Client(hold=True, body_max=100)
     client.send(post() + b"POST / HTTP/1.1\r\nContent-Length: 101\r\n\r\n")
     client.connection.eof_received()

@@ -1,0 +1,158 @@
+"""Decides when a router starts each request, so that a flood delays only its own kind. Pure: time is an argument.
+
+Requests of one operation on one table form a *flow*. A request has a *weight*, an estimate in bytes of the memory and
+work that it takes: by its body, or by its flow's recent replies. A flow runs up to `FLOW_WEIGHT` at once, and its other
+requests wait in order. Flows take turns. Light and heavy requests have a pool each, so light ones never wait for heavy
+ones. A limit admits requests while it is not reached, so a request of any weight runs in the end.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Hashable, Iterator
+from dataclasses import dataclass, field
+from math import inf
+from typing import Final, Generic, TypeVar
+
+FLOW_WEIGHT: Final = 8 << 20
+TURN_WEIGHT: Final = 4 << 20
+"""What is started in one iteration of the event loop."""
+LIGHT_WEIGHT_MAX: Final = 64 << 10
+LIGHT_POOL: Final = 256 << 20
+"""Light requests hold far less memory than their weight, which mostly stands for work."""
+HEAVY_POOL: Final = 40 << 20
+STUCK_SECONDS: Final = 0.5
+"""A request is stuck if one that started this much later has ended, or none has for this long. It probably waits for
+one partition and must not hold up the others, so it stops counting against its flow if its pool is at most half full.
+"""
+WAITING_BYTES_MAX: Final = 96 << 20
+"""The memory of all waiting requests. One flow gets half of it, and a fifth is kept for flows without a queue."""
+FLOWS_KEPT: Final = 4_096
+
+_Request = TypeVar("_Request")
+
+
+@dataclass(slots=True, eq=False)
+class _Pool:
+    limit: int
+    used: int = 0
+
+
+@dataclass(slots=True, eq=False)
+class _Flow(Generic[_Request]):
+    waiting: deque[Ticket[_Request]] = field(default_factory=deque)
+    waiting_bytes: int = 0
+    running: dict[Ticket[_Request], None] = field(default_factory=dict)  # oldest first, without the stuck ones
+    used: int = 0
+    reply_bytes: int = 0  # a decaying maximum
+    ended_at: float = -inf
+    newest_ended: float = -inf  # when the youngest of the ended requests started
+
+    def is_stuck(self, ticket: Ticket[_Request], now: float) -> bool:
+        return max(self.newest_ended - ticket.since, now - max(self.ended_at, ticket.since)) >= STUCK_SECONDS
+
+
+@dataclass(slots=True, eq=False)
+class Ticket(Generic[_Request]):
+    """A request in the queue. `size` is the memory that it holds while it waits; `since` is when it began to wait or to
+    run.
+    """
+
+    request: _Request
+    flow: _Flow[_Request]
+    size: int
+    weight: int
+    since: float
+
+
+class FairQueue(Generic[_Request]):
+    """Every ticket that `take` returns must be passed to `finish`."""
+
+    def __init__(self) -> None:
+        self.waiting = 0
+        self.waiting_bytes = 0
+        self._flows: dict[Hashable, _Flow[_Request]] = {}
+        self._flows_max = FLOWS_KEPT
+        self._turns: dict[_Flow[_Request], None] = {}  # the flows with waiting requests
+        self._light, self._heavy = _Pool(LIGHT_POOL), _Pool(HEAVY_POOL)
+
+    def add(self, request: _Request, flow_name: Hashable, size: int, weight: int, since: float) -> bool:
+        """Queue a request. Returns False if there is no room for it."""
+        flow = self._flows.get(flow_name) or self._new_flow(flow_name)
+        if flow.waiting_bytes >= WAITING_BYTES_MAX // 2:
+            return False
+        has_priority = not flow.waiting and weight <= LIGHT_WEIGHT_MAX
+        if self.waiting_bytes >= (WAITING_BYTES_MAX if has_priority else WAITING_BYTES_MAX * 4 // 5):
+            return False
+        flow.waiting.append(Ticket(request, flow, size, weight, since))
+        flow.waiting_bytes += size
+        self.waiting += 1
+        self.waiting_bytes += size
+        self._turns[flow] = None
+        return True
+
+    def take(self, now: float, *, light_only: bool = False) -> Iterator[tuple[Ticket[_Request], float]]:
+        """The requests to start now, each with the seconds that it has waited. The caller may stop at any one."""
+        room, flows = TURN_WEIGHT, deque(self._turns)
+        while flows and room > 0:
+            flow = flows.popleft()
+            weight = max(flow.waiting[0].weight, flow.reply_bytes)
+            pool = self._pool(weight)
+            if flow.used >= FLOW_WEIGHT or pool.used >= pool.limit or (light_only and pool is self._heavy):
+                continue
+            ticket = self._pop(flow)
+            waited = now - ticket.since
+            ticket.weight, ticket.since = weight, now
+            flow.running[ticket] = None
+            flow.used += weight
+            pool.used += weight
+            room -= weight
+            if flow.waiting:
+                self._turns[flow] = self._turns.pop(flow)
+                flows.append(flow)
+            yield ticket, waited
+
+    def finish(self, ticket: Ticket[_Request], reply_bytes: int | None, now: float) -> None:
+        """The request has ended. `reply_bytes` is None if its reply says nothing about the next ones."""
+        flow = ticket.flow
+        flow.ended_at, flow.newest_ended = now, max(flow.newest_ended, ticket.since)
+        self._pool(ticket.weight).used -= ticket.weight
+        if ticket in flow.running:
+            del flow.running[ticket]
+            flow.used -= ticket.weight
+        if reply_bytes is not None:
+            flow.reply_bytes = max(reply_bytes, flow.reply_bytes * 7 // 8)
+
+    def sweep(self, now: float, wait_seconds: float) -> list[tuple[_Request, float]]:
+        """Let flows pass their stuck requests. Removes and returns those that have waited too long, and how long."""
+        expired = []
+        for flow in list(self._turns):
+            for ticket in list(flow.running):
+                pool = self._pool(ticket.weight)
+                if not flow.is_stuck(ticket, now) or 2 * pool.used > pool.limit:
+                    break
+                del flow.running[ticket]
+                flow.used -= ticket.weight
+            while flow.waiting and now - flow.waiting[0].since >= wait_seconds:
+                ticket = self._pop(flow)
+                expired.append((ticket.request, now - ticket.since))
+        return expired
+
+    def _pool(self, weight: int) -> _Pool:
+        return self._light if weight <= LIGHT_WEIGHT_MAX else self._heavy
+
+    def _pop(self, flow: _Flow[_Request]) -> Ticket[_Request]:
+        ticket = flow.waiting.popleft()
+        flow.waiting_bytes -= ticket.size
+        self.waiting -= 1
+        self.waiting_bytes -= ticket.size
+        if not flow.waiting:
+            del self._turns[flow]
+        return ticket
+
+    def _new_flow(self, name: Hashable) -> _Flow[_Request]:
+        if len(self._flows) >= self._flows_max:
+            self._flows = {known: flow for known, flow in self._flows.items() if flow.waiting or flow.running}
+            self._flows_max = max(FLOWS_KEPT, 2 * len(self._flows))
+        flow = self._flows[name] = _Flow()
+        return flow

@@ -1,0 +1,157 @@
+"""Bounds the memory that a router's connections hold: large bodies on their way in, and replies on their way out.
+
+Pure: the time is an argument.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final, Protocol
+
+SMALL_BODY_BYTES: Final = 64 << 10
+"""A body up to this size is always read at once."""
+SIZE_CLASSES: Final = (256 << 10, 1 << 20, 4 << 20)
+"""Larger bodies wait with those of their class, so that the smaller ones pass."""
+RESERVED_SECONDS: Final = 2.0
+"""How long a body keeps its room. After that its client is slow or its table stuck, and others must not wait for it."""
+NEWEST_AFTER_SECONDS: Final = 2.0
+"""Once a body has waited this long, every other turn goes to the newest. The clients of old ones may have gone, which
+shows only after their bodies are read.
+"""
+
+REPLY_BYTES_MAX: Final = 64 << 20
+"""Beyond this, requests with large replies wait, and slow readers are disconnected. At three times this, any are."""
+SLOW_READER_SECONDS: Final = 3.0
+
+
+@dataclass(slots=True, eq=False)
+class _SizeClass:
+    grants: int = 0
+    reserved_bytes: int = 0
+    reserved: dict[Reservation, None] = field(default_factory=dict)  # oldest first
+    waiting: dict[Reservation, None] = field(default_factory=dict)
+
+
+@dataclass(slots=True, eq=False)
+class Reservation:
+    """The room for one large body. `proceed` is called when its wait ends: it may be read, or `is_refused`."""
+
+    size: int
+    asked_at: float
+    proceed: Callable[[], None]
+    size_class: _SizeClass
+    granted_at: float | None = None
+    is_refused: bool = False
+
+    @property
+    def waits(self) -> bool:
+        """Whether the body must stay in the socket for now."""
+        return self.granted_at is None and not self.is_refused
+
+
+class BodyIntake:
+    """Lets a few large bodies in at a time. The others stay in their sockets, for up to `wait_seconds`.
+
+    `arriving` is the bytes of all incomplete bodies; beyond `bytes_max` the connections refuse them.
+    """
+
+    def __init__(self, bytes_max: int, wait_seconds: float) -> None:
+        self.bytes_max = bytes_max
+        self.arriving = 0
+        self.refused = 0
+        self._wait_seconds = wait_seconds
+        self._classes = [_SizeClass() for _ in range(len(SIZE_CLASSES) + 1)]
+        self._class_bytes = max(1, bytes_max // (4 * len(self._classes)))
+
+    @property
+    def waiting(self) -> int:
+        """How many bodies wait."""
+        return sum(len(each.waiting) for each in self._classes)
+
+    def ask(self, size: int, now: float, proceed: Callable[[], None]) -> Reservation | None:
+        """Room for a body, now or later. None if too many wait, each with its first bytes."""
+        size_class = self._classes[sum(size > limit for limit in SIZE_CLASSES)]
+        reservation = Reservation(size, now, proceed, size_class)
+        if not size_class.waiting and size_class.reserved_bytes < self._class_bytes:
+            _grant(reservation, now)
+        elif 2 * self.arriving > self.bytes_max:
+            return None
+        else:
+            size_class.waiting[reservation] = None
+        return reservation
+
+    def release(self, reservation: Reservation, now: float) -> None:
+        """The body's request has started or ended, or its connection has. Calling it again does nothing."""
+        size_class = reservation.size_class
+        size_class.waiting.pop(reservation, None)
+        if reservation in size_class.reserved:
+            del size_class.reserved[reservation]
+            size_class.reserved_bytes -= reservation.size
+        while size_class.waiting and size_class.reserved_bytes < self._class_bytes:
+            first = next(iter(size_class.waiting))
+            size_class.grants += 1
+            if now - first.asked_at >= NEWEST_AFTER_SECONDS and size_class.grants % 2:
+                first = next(reversed(size_class.waiting))
+            del size_class.waiting[first]
+            _grant(first, now)
+            first.proceed()
+
+    def tick(self, now: float) -> None:
+        """Refuse the bodies that have waited too long, and take back the room of slow ones."""
+        for size_class in self._classes:
+            for each in [each for each in size_class.waiting if now - each.asked_at >= self._wait_seconds]:
+                del size_class.waiting[each]
+                each.is_refused = True
+                each.proceed()
+            for each in [each for each in size_class.reserved if now - (each.granted_at or 0) >= RESERVED_SECONDS]:
+                self.release(each, now)
+
+
+def _grant(reservation: Reservation, now: float) -> None:
+    reservation.granted_at = now
+    reservation.size_class.reserved[reservation] = None
+    reservation.size_class.reserved_bytes += reservation.size
+
+
+class SlowReader(Protocol):
+    """A connection whose client has not read all replies."""
+
+    def abort(self) -> None:
+        """Close at once."""
+        ...
+
+
+class UnsentReplies:
+    """The replies that wait in the router for their clients. `disconnected` counts the clients that were too slow."""
+
+    def __init__(self, bytes_max: int = REPLY_BYTES_MAX) -> None:
+        self.size = 0
+        self.is_full = False
+        self.disconnected = 0
+        self._bytes_max = bytes_max
+        self._readers: dict[SlowReader, tuple[int, float]] = {}  # bytes, and since when; oldest first
+
+    def hold(self, reader: SlowReader, size: int, now: float) -> None:
+        """The connection now holds `size` bytes of replies, which may be 0."""
+        before, since = self._readers.get(reader, (0, now))
+        if size:
+            self._readers[reader] = size, since
+        else:
+            self._readers.pop(reader, None)
+        self.size += size - before
+        self.is_full = self.size > self._bytes_max
+        while self.size > 3 * self._bytes_max and len(self._readers) > 1:
+            self._disconnect_oldest()
+
+    def tick(self, now: float) -> None:
+        """Make room by disconnecting the clients that are furthest behind."""
+        while self.is_full and now - next(iter(self._readers.values()))[1] >= SLOW_READER_SECONDS:
+            self._disconnect_oldest()
+
+    def _disconnect_oldest(self) -> None:
+        reader = next(iter(self._readers))
+        self.size -= self._readers.pop(reader)[0]
+        self.is_full = self.size > self._bytes_max
+        self.disconnected += 1
+        reader.abort()

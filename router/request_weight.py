@@ -1,0 +1,63 @@
+"""Estimates a request's flow and weight (`fair_queue`) from its bytes. Pure.
+
+A waiting request is not decoded, since that can take twenty times its size. The estimate only orders requests, so an
+unusual spelling of the JSON changes no result.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable
+from typing import Final, NamedTuple
+
+WEIGHT_MIN: Final = 32 << 10
+"""A flow runs 256 small requests at once."""
+VALUE_WEIGHT: Final = 128
+"""Of one JSON object. Many small attributes cost far more than one long string of their size."""
+MEMBER_WEIGHT: Final = 8 << 10
+"""Of one item or statement of a batch or transaction."""
+SAMPLE_BYTES: Final = 64 << 10
+"""Only the beginning of a larger body is counted, and only its two ends are searched for the table."""
+
+_TABLE = re.compile(rb'"TableName"\s{0,99}:\s{0,99}"([^"]{1,1024})')
+_FIRST_TABLE = re.compile(rb'"RequestItems"\s{0,99}:\s{0,99}\{\s{0,99}"([^"]{1,1024})')
+_STATEMENT_TABLE = re.compile(rb'(?i)(?:from|into|update)(?:\s|\\[nrt"]){1,99}([\w.-]{1,255})')
+_SHARD = re.compile(rb'"ShardIterator"\s{0,99}:\s{0,99}"([^"|]{1,1024})')
+
+
+class _Kind(NamedTuple):
+    table: re.Pattern[bytes] = _TABLE
+    member: bytes = b""  # occurs once for each member
+    weight_min: int = WEIGHT_MIN
+
+
+_DYNAMODB: Final = b"DynamoDB_20120810."
+_OTHER: Final = _Kind()
+_KINDS: Final = {
+    _DYNAMODB + b"Scan": _Kind(weight_min=4 * WEIGHT_MIN),
+    _DYNAMODB + b"BatchGetItem": _Kind(_FIRST_TABLE, b"}}"),
+    _DYNAMODB + b"BatchWriteItem": _Kind(_FIRST_TABLE, b'Request"'),
+    _DYNAMODB + b"TransactGetItems": _Kind(_TABLE, b'"TableName"'),
+    _DYNAMODB + b"TransactWriteItems": _Kind(_TABLE, b'"TableName"'),
+    _DYNAMODB + b"ExecuteStatement": _Kind(_STATEMENT_TABLE),
+    _DYNAMODB + b"BatchExecuteStatement": _Kind(_STATEMENT_TABLE, b'"Statement"'),
+    _DYNAMODB + b"ExecuteTransaction": _Kind(_STATEMENT_TABLE, b'"Statement"'),
+    b"DynamoDBStreams_20120810.GetRecords": _Kind(_SHARD, weight_min=4 * WEIGHT_MIN),
+}
+
+ONE_CALL: Final = frozenset(_DYNAMODB + name for name in b"GetItem PutItem UpdateItem DeleteItem Query".split())
+"""The targets whose requests are one call to a node."""
+
+
+def flow_and_weight(target: bytes, body: bytes) -> tuple[Hashable, int]:
+    """The name of the request's flow, and its weight. Large bodies have a flow of their own, so small ones pass."""
+    table, member, weight_min = _KINDS.get(target, _OTHER)
+    size, sample = len(body), body[:SAMPLE_BYTES]
+    found = table.search(sample)
+    counted = VALUE_WEIGHT * sample.count(b"{")
+    if member:
+        counted += MEMBER_WEIGHT * min(sample.count(member), 100)
+    if is_large := size > SAMPLE_BYTES:
+        found = found or table.search(body, size - SAMPLE_BYTES)
+        counted = counted * size // SAMPLE_BYTES
+    return (target[:100], found[1] if found else b"", is_large), max(weight_min, size + counted)
