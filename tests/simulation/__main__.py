@@ -10,6 +10,7 @@ from multiprocessing import Pool
 from pathlib import Path
 
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.scenarios.overload import draw_overload, run_overload
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scenario import Outcome, Tally
 from tests.simulation.scenarios.splits import draw_plan, run_splits
@@ -19,6 +20,7 @@ SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
     "regions": (lambda _: RegionsPlan(), run_regions),
     "splits": (draw_plan, run_splits),
+    "overload": (draw_overload, run_overload),
     "backups": (lambda _: BackupsPlan(), run_backups),
 }
 """For each, the plan of a seed and the function that runs it."""
@@ -28,7 +30,10 @@ def main() -> int:
     """Run the seeds asked for and print what came of them."""
     parser = argparse.ArgumentParser(prog="make sim", description=__doc__)
     parser.add_argument(
-        "--scenario", choices=tuple(SCENARIOS), default="storm", help="one cluster, several, many splits, or backups"
+        "--scenario",
+        choices=tuple(SCENARIOS),
+        default="storm",
+        help="one cluster, several, many splits, overload or backups",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

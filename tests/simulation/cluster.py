@@ -385,7 +385,7 @@ class RouterMember(Member):
             if self._awaited.pop(answered, "gone") is None and not answered.done():
                 answered.set_result(answer)
 
-        self.process.call(self.router._gateway.handle, received, respond)
+        self.process.call(self.router.queue.add, received, respond)
         return answered
 
 

@@ -8,6 +8,7 @@ whose each of them is.
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
 from typing import Any
@@ -25,6 +26,9 @@ class Process:
         self.dead = False
         self.runs = True
         """Whether its callbacks are to be run."""
+        self.dying = False
+        self.backlog: deque[asyncio.Handle] | None = None
+        """While it works: the callbacks that wait for that to end."""
         self._failed = failed
         self._held: list[asyncio.Handle] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}
@@ -69,7 +73,8 @@ class Process:
     async def kill(self) -> None:
         """SIGKILL. Its network and disk must be dead by now: tasks are unwound so that files get closed, and whatever
         they try on their way out must reach nobody."""
-        self._failed = _nobody_cares
+        self._failed, self.dying = _nobody_cares, True
+        self._held, self.backlog = [*self._held, *(self.backlog or ())], None
         self.resume()
         for _ in range(_DYING_TURNS_MAX):
             if not self._tasks:

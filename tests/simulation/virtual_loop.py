@@ -12,7 +12,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Any, TypeVar
 
-from tests.simulation.simulated_process import current_process, process_in
+from tests.simulation.simulated_process import Process, current_process, process_in
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ class _NoFiles(selectors.BaseSelector):
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """The loop. `time()` starts at 0 and only moves when everything waits.
+    """The loop. `time()` starts at 0 and only moves when everything waits or works.
 
     It replaces one turn of asyncio's own loop, which is where both time and the gate before each callback belong;
     asyncio offers no public place for either. Timers are kept as tuples, which are compared without running Python;
@@ -62,6 +62,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self._now = 0.0
+        self._worked = 0.0  # by the callback that runs
         self._turns = 0
         self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
         self._numbers = count()
@@ -70,8 +71,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self.set_task_factory(_make_task)  # type: ignore[arg-type]
 
     def time(self) -> float:
-        """Virtual seconds."""
-        return self._now
+        """Virtual seconds. A callback sees the time that its own work has taken."""
+        return self._now + self._worked
+
+    def work(self, seconds: float) -> None:
+        """The running process computes for so long. It runs nothing else meanwhile, and other processes go on."""
+        if current_process() is not None:
+            self._worked += seconds
 
     def call_at(  # type: ignore[override]
         self, when: float, callback: Callable[..., object], *arguments: Any, context: Context | None = None
@@ -101,10 +107,31 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             if handle._cancelled:
                 continue
             process = process_in(handle._context)  # type: ignore[attr-defined]
-            if process is None or process.runs:
+            if process is None:
                 handle._run()
+            elif process.backlog is not None and not process.dying:
+                process.backlog.append(handle)
             else:
-                process.hold(handle)
+                self._run_as(process, handle)
+
+    def _run_as(self, process: Process, handle: asyncio.Handle) -> bool:
+        """Returns whether the process is busy afterwards."""
+        if not process.runs:
+            process.hold(handle)
+            return False
+        handle._run()
+        worked, self._worked = self._worked, 0.0
+        if not worked or process.dying:
+            return False
+        process.backlog = process.backlog or deque()
+        self.call_at(self._now + worked, self._go_on, process, context=Context())
+        return True
+
+    def _go_on(self, process: Process) -> None:
+        while process.backlog:
+            if not (handle := process.backlog.popleft())._cancelled and self._run_as(process, handle):
+                return
+        process.backlog = None
 
 
 class _NumberedTask(asyncio.Task[T]):

@@ -25,6 +25,7 @@ from tests.simulation.promises import Promises
 from tests.simulation.shape import REPLACE_SECONDS, Shape
 from tests.simulation.trace import Trace
 from tests.simulation.virtual_loop import run_virtual
+from tests.simulation.work_costs import charged_work
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0
@@ -59,6 +60,8 @@ class StormPlan:
     silence: float = 0.5
     server_errors: bool = True
     """Whether the faults excuse responses with a status of 500 or above."""
+    work_cost: float = 0.0
+    """The factor on the virtual time that work takes (`work_costs.py`)."""
 
 
 class Scenario(ABC):
@@ -214,6 +217,7 @@ def run_scenario(make: Callable[[Path], R], mutate: Mutate = nullcontext) -> R:
         promises, leases = Promises(), Leases(run.cluster)
         with (
             patch("os.getpid", return_value=1),
+            charged_work(run._plan.work_cost),
             noticed_errors() as errors,
             run.cluster.agreed.watch(),
             promises.watch(),
