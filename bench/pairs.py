@@ -119,6 +119,15 @@ def _summary(values: Sequence[float]) -> str:
     return f"{statistics.median(values):.3f} ({low:.3f} to {high:.3f})"
 
 
+def checked_out(commit: str, folder: Path, parser: argparse.ArgumentParser) -> Path:
+    """Write the files of a commit to the folder."""
+    archive = subprocess.run(["git", "archive", "--end-of-options", commit], cwd=ROOT, stdout=subprocess.PIPE)
+    if archive.returncode:
+        parser.error(f"{commit} is not a commit of this repository")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder
+
+
 def main() -> None:
     """Read the options, measure, and print a line for each workload."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves no cluster behind
@@ -133,12 +142,8 @@ def main() -> None:
     for side in ("old", "new"):
         parser.add_argument(f"--{side}", default="", metavar="FLAGS", help=f"flags of trizone up for the {side} side")
     options = parser.parse_args()
-    archive = subprocess.run(["git", "archive", "--end-of-options", options.commit], cwd=ROOT, stdout=subprocess.PIPE)
-    if archive.returncode:
-        parser.error(f"{options.commit} is not a commit of this repository")
     with tempfile.TemporaryDirectory(prefix="trizone-pairs-") as folder:
-        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-        pairs = list(_pairs(Path(folder), options))
+        pairs = list(_pairs(checked_out(options.commit, Path(folder), parser), options))
     print(f"{'new / old':12} {'requests a second':24} {'CPU a request':24} old µs  new µs")
     for name in options.workloads:
         _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)

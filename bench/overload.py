@@ -1,0 +1,168 @@
+"""Raises the load far past what a cluster can serve: python -m bench.overload
+
+Each kind of request runs at 16, 128 and 1,000 connections, which send again at once, also after a refusal. Meanwhile
+one more client reads an item of another table. Exits with 1 if a target is missed. With --against, the same kinds also
+run on that commit, at the few connections that it survives, and the two peaks are compared.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import resource
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from math import inf
+from pathlib import Path
+from typing import NamedTuple
+from urllib.request import urlopen
+
+import uvloop
+
+from bench.flood import Flooded, flood, probe
+from bench.overload_kinds import KINDS, load_tables, other_get, requests_of
+from bench.pairs import checked_out
+from bench.server import started_cluster
+
+LEVEL_MIN = 0.8
+PEAK_MIN = 0.9
+OTHER_P99_MAX_S = 0.5
+MEGABYTES_MAX = 600
+RECOVERY_S = 2.0
+NORMAL_MARGIN_S = 0.05
+"""Latency is normal again if it is within this and a factor of three of what it was before the load."""
+OLD_CONNECTIONS = (4, 16, 128)
+
+
+class Step(NamedTuple):
+    """One kind at one number of connections. `before` and `after` are the seconds of one such request on its own."""
+
+    flooded: Flooded
+    before: float
+    after: float
+    megabytes: float
+    elections: int
+
+
+class Cluster:
+    """A running cluster with the tables of all kinds."""
+
+    def __init__(self, endpoint: str, pids: list[int], data: Path) -> None:
+        self._endpoint, self._pids, self._data = endpoint.rstrip("/"), pids, data
+        load_tables(self._endpoint)
+
+    def step(self, kind: str, connections: int, seconds: float) -> Step:
+        """Flood the cluster, and look at it afterwards."""
+        requests, other = requests_of(kind, self._endpoint), other_get(self._endpoint)
+        before, elections = uvloop.run(probe(self._endpoint, requests, other)), self._elections()
+        peak = [0.0]
+
+        def watch() -> None:
+            peak[0] = max(peak[0], *map(_megabytes, self._pids))
+
+        flooded = uvloop.run(flood(self._endpoint, requests, other, connections, seconds, watch))
+        after = uvloop.run(probe(self._endpoint, requests, other, RECOVERY_S))
+        return Step(flooded, before, after, peak[0], self._elections() - elections)
+
+    def _elections(self) -> int:
+        processes = json.loads((self._data / "run.json").read_text())["processes"]
+        pages = [urlopen(f"http://{each['metrics']}/metrics", timeout=30).read().decode() for each in processes]
+        won = re.findall(r"^trizone_storagenode_elections_won_total (\S+)", "\n".join(pages), re.MULTILINE)
+        assert won, "no storage node has told its elections"
+        return int(sum(map(float, won)))
+
+
+def _megabytes(pid: int) -> float:
+    """Anonymous resident memory. Mapped pages of LMDB's files belong to the page cache."""
+    found = re.search(r"RssAnon:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+    assert found, f"process {pid} has ended"
+    return int(found[1]) / 1024
+
+
+@contextmanager
+def _cluster(arguments: str, source: Path | None = None) -> Iterator[Cluster]:
+    with started_cluster(shlex.split(arguments), source) as started:
+        yield Cluster(*started)
+
+
+def misses(steps: Sequence[Step], old_peak: float) -> list[str]:
+    """The targets that one kind has missed. Rates below the peak's number of connections are not overload."""
+    rates = [step.flooded.rate for step in steps]
+    peak = max(rates)
+    failed = {
+        "level": min(rates[rates.index(peak) :]) < LEVEL_MIN * peak or not peak,
+        "peak": peak < PEAK_MIN * old_peak,
+        "other table": any(step.flooded.other_p99 >= OTHER_P99_MAX_S for step in steps),
+        "memory": any(step.megabytes > MEGABYTES_MAX for step in steps),
+        "election": any(step.elections for step in steps),
+        "recovery": any(not step.after <= 3 * step.before + NORMAL_MARGIN_S < inf for step in steps),
+    }
+    return [target for target, missed in failed.items() if missed]
+
+
+def _old_peak(kind: str, source: Path, options: argparse.Namespace) -> float:
+    """The best rate before the first step that fails or collapses, after which that cluster is of no use."""
+    peak = 0.0
+    with started_cluster(shlex.split(options.up), source) as (endpoint, pids, _):
+        endpoint = endpoint.rstrip("/")
+        load_tables(endpoint)
+        requests, other = requests_of(kind, endpoint), other_get(endpoint)
+        for connections in OLD_CONNECTIONS:
+            flooded = uvloop.run(flood(endpoint, requests, other, connections, options.seconds, lambda: None))
+            if flooded.rate < peak / 2 or flooded.refused:
+                for pid in pids:  # a stalled process would take long to stop
+                    subprocess.run(["kill", "-KILL", str(pid)], check=False)
+                return max(peak, flooded.rate)
+            peak = max(peak, flooded.rate)
+    return peak
+
+
+def _measure(kind: str, old_source: Path | None, options: argparse.Namespace) -> bool:
+    old_peak = _old_peak(kind, old_source, options) if old_source else 0.0
+    with _cluster(options.up) as cluster:
+        steps = [cluster.step(kind, connections, options.seconds) for connections in options.connections]
+    peak = max(step.flooded.rate for step in steps) or 1
+    for connections, (flooded, before, after, megabytes, elections) in zip(options.connections, steps, strict=True):
+        print(
+            f"{kind:18}{connections:6}{flooded.rate:9.1f}{flooded.rate / peak:7.2f}{flooded.refused:8}"
+            f"{1000 * flooded.other_p99:8.0f}{megabytes:6.0f}{elections:10}{1000 * before:8.0f}{1000 * after:7.0f}"
+        )
+    missed = misses(steps, old_peak)
+    compared = f"peak {peak / old_peak:.2f} x that of {options.against}; " if old_peak else ""
+    print(f"{'':18}{compared}{'MISSED: ' + ', '.join(missed) if missed else 'all targets met'}", flush=True)
+    return not missed
+
+
+def main() -> None:
+    """Read the options, measure, and print a few lines for each kind."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves no cluster behind
+    parser = argparse.ArgumentParser(prog="python -m bench.overload", description=__doc__)
+    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
+    parser.add_argument("--connections", nargs="+", type=int, default=[16, 128, 1000])
+    parser.add_argument("--seconds", type=float, default=4.0, help="per measurement, after one of warm-up (4)")
+    parser.add_argument("--busy-core", action="store_true", help="keep one core busy with another process")
+    parser.add_argument("--against", metavar="COMMIT", help="also measure the peaks of this commit")
+    parser.add_argument("--up", default="", metavar="FLAGS", help="flags of trizone up")
+    options = parser.parse_args()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with ExitStack() as stack:
+        old_source = None
+        if options.against:
+            old_source = checked_out(options.against, Path(stack.enter_context(tempfile.TemporaryDirectory())), parser)
+        if options.busy_core:
+            spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
+            stack.callback(spinner.kill)
+        print(f"{'':18}{'conn.':>6}{'per s':>9}{'/peak':>7}{'refused':>8}{'p99 ms':>8}{'MB':>6}", end="")
+        print(f"{'elections':>10}{'before':>8}{'after':>7}")
+        met = [_measure(kind, old_source, options) for kind in options.kinds]
+    sys.exit(0 if all(met) else 1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,50 @@
+"""Bursts of every kind of request against real processes, with boto3's default retries."""
+
+from __future__ import annotations
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import boto3
+import pytest
+from botocore.config import Config
+
+from bench.overload_kinds import KINDS, UNIQUE, load_tables
+from bench.server import running_cluster
+
+THREADS = 64
+QUICK = ("scan", "large-batch")
+
+
+@pytest.fixture(scope="module")
+def endpoint(tmp_path_factory):
+    with running_cluster(tmp_path_factory.mktemp("overload") / "data") as (url, _):
+        load_tables(url.rstrip("/"))
+        yield url.rstrip("/")
+
+
+def burst(endpoint, kind, rounds):
+    operation, body = KINDS[kind](endpoint)
+    service = "dynamodbstreams" if operation == "GetRecords" else "dynamodb"
+    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any", "region_name": "us-east-1"}
+    client = boto3.client(service, endpoint_url=endpoint, config=Config(max_pool_connections=THREADS), **keys)
+    text = json.dumps(body)
+
+    def send(number):
+        return client._make_api_call(operation, json.loads(text.replace(UNIQUE, f"{kind} {number}")))
+
+    with ThreadPoolExecutor(THREADS) as threads:
+        answers = list(threads.map(send, range(rounds * THREADS)))
+    assert not [each for each in answers if each.get("UnprocessedItems") or each.get("UnprocessedKeys")]
+    return answers
+
+
+@pytest.mark.parametrize("kind", QUICK)
+def test_a_burst_is_served(endpoint, kind):
+    assert {each["ResponseMetadata"]["HTTPStatusCode"] for each in burst(endpoint, kind, 1)} == {200}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", KINDS)
+def test_threads_of_each_kind_finish_without_an_error(endpoint, kind):
+    assert {each["ResponseMetadata"]["HTTPStatusCode"] for each in burst(endpoint, kind, 3)} == {200}
