@@ -102,6 +102,13 @@ spec:
             summary: "One request in a hundred takes longer than {{ $value | humanizeDuration }}"
             runbook_url: docs/troubleshooting.md#trizonerequestsslow
         # DNS discovery drops a stopped router together with its `up`. That counts unless another router replaced it.
+        - alert: TrizoneOverloaded
+          expr: sum by (instance) (rate(trizone_router_overload_refusals_total[2m])) > 0
+          for: 5m
+          labels: { severity: page }
+          annotations:
+            summary: "Router {{ $labels.instance }} refuses requests for overload"
+            runbook_url: docs/troubleshooting.md#trizoneoverloaded
         - alert: TrizoneRouterDown
           expr: >-
             up{job="router"} == 0

@@ -151,6 +151,41 @@ OVERVIEW = Board(
             ),
         ),
         (
+            "Overload",
+            (
+                Panel(
+                    "Requests that wait",
+                    "In a router alone: add routers. On a node: split partitions or add nodes.",
+                    (
+                        Query("trizone_router_requests_waiting", "router {{instance}}"),
+                        Query("trizone_storagenode_requests_waiting", "node {{instance}}"),
+                    ),
+                ),
+                Panel(
+                    "Requests that are shed",
+                    "Refused by routers, or dropped by nodes because nobody waited for them any more.",
+                    (
+                        Query(
+                            "sum by (reason) (rate(trizone_router_overload_refusals_total[$__rate_interval]))",
+                            "refused: {{reason}}",
+                        ),
+                        Query("sum(rate(trizone_storagenode_requests_dropped_total[$__rate_interval]))", "dropped"),
+                    ),
+                    unit="reqps",
+                ),
+                Panel(
+                    "Memory of queues",
+                    "Requests that wait, and replies that clients have not read.",
+                    (
+                        Query("trizone_router_waiting_bytes", "requests, router {{instance}}"),
+                        Query("trizone_router_unsent_reply_bytes", "replies, router {{instance}}"),
+                        Query("trizone_storagenode_waiting_bytes", "requests, node {{instance}}"),
+                    ),
+                    unit="bytes",
+                ),
+            ),
+        ),
+        (
             "Processes",
             (
                 Panel(

@@ -129,6 +129,24 @@ tests:
       - eval_time: 30m
         alertname: TrizoneRequestsSlow
         exp_alerts: []
+  - name: TrizoneOverloaded fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_overload_refusals_total{instance="r1",reason="waited"}', values: "0+100x10" }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: TrizoneOverloaded
+        exp_alerts:
+          - exp_labels: { severity: page, instance: r1 }
+            exp_annotations:
+              summary: "Router r1 refuses requests for overload"
+              runbook_url: docs/troubleshooting.md#trizoneoverloaded
+  - name: TrizoneOverloaded stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_overload_refusals_total{instance="r1",reason="full"}', values: "0 0 500x8" }
+    alert_rule_test:
+      - { eval_time: 8m, alertname: TrizoneOverloaded, exp_alerts: [] }
   - name: TrizoneRouterDown fires
     interval: 1m
     input_series:
