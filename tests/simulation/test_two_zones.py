@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.simulation.checkers.replicas import all_served, replicas_of
+from tests.simulation.checkers.replicas import all_served, left_over, replicas_of
 from tests.simulation.faults.splits import order_split
 from tests.simulation.linked_regions import EAST, WEST
 from tests.simulation.linked_regions import run as run_regions
@@ -57,6 +57,8 @@ async def whole_again(world):
     for partition in topology(world).partitions.values():
         assert len({place.zone for place in partition.replicas}) == 3
         assert len(replicas_of(world.cluster)[partition.id]) == 3
+    await until(world, lambda: not left_over(world.cluster))  # replicas of a parent release its items one by one
+    await world.settle()
     world.check()
     await world.check_items()
 
