@@ -42,6 +42,8 @@ class _Reading:
     position: bytes = ALL_KEYS.low
     items: int = 0
     pages: AsyncGenerator[list[PastItem], None] | None = None
+    uncopied: list[Run] | None = None
+    """The runs that are only in a parent's folder."""
 
 
 class BackupKeeper:
@@ -109,7 +111,7 @@ class BackupKeeper:
             return False
         if (reading := self._reading) is not None:
             try:
-                if await self._read(reading):
+                if await self._copy_inherited(reading) and await self._read(reading):
                     await self._judge(reading, by_time[reading.contents.time])
             except ArchiveDamagedError as error:
                 await self.close()
@@ -141,6 +143,28 @@ class BackupKeeper:
             self._fail(key, "cannot be finished, because objects that it needs are damaged")
         await self._change({key: None for key, backup in backups.items() if not backup.expires})
         return True
+
+    async def _copy_inherited(self, reading: _Reading) -> bool:
+        """Returns whether this history's folder has all runs."""
+        if reading.uncopied is None:
+            reading.uncopied = await self._uncopied(reading.contents)
+        return await self._copy_some(reading.uncopied)
+
+    async def _uncopied(self, contents: Contents) -> list[Run]:
+        if self._writer.claim.fork is None:
+            return []
+        own = set(await names_in(self._folder.store, self._folder.data, names.OBJECT))
+        return [run for run in contents.runs if run.name not in own]
+
+    async def _copy_some(self, runs: list[Run]) -> bool:
+        """Copy the last runs, and remove them from the list. Returns whether it is empty."""
+        size = 0
+        while runs and size < manifests.RUN_BYTES:
+            await self._writer.copy_inherited(runs[-1])
+            size += runs.pop().size
+        if size:
+            await self._context.pace(size)
+        return not runs
 
     async def _read(self, reading: _Reading) -> bool:
         """Read the items as a restore would, which checks every checksum. Returns whether they are all read."""
@@ -203,10 +227,7 @@ class BackupKeeper:
                 self._fail(key, f"cannot be restored. {error}")
                 return True
         key, runs = self._adopting
-        if runs:
-            await self._writer.copy_inherited(runs[-1])
-            await self._context.pace(runs.pop().size)
-        elif (source := unlisted[key].source) is not None:
+        if await self._copy_some(runs) and (source := unlisted[key].source) is not None:
             await self._change({key: replace(unlisted[key], source=self._source(key, source.period.last))})
         return True
 
@@ -220,8 +241,7 @@ class BackupKeeper:
         if contents is None:
             contents = await TableFolder(folder.store, backup.source.root, folder.table).contents(backup.source)
         await self._publish(key, backup, contents)
-        own = set(await names_in(folder.store, folder.data, names.OBJECT))
-        return [run for run in contents.runs if run.name not in own]
+        return await self._uncopied(contents)
 
     def _fail(self, key: str, text: str) -> None:
         _log.error("the backup %s %s", key, text)

@@ -151,6 +151,7 @@ class ArchiveService:
 
     async def _flush(self, table: int, *, restorable: bool) -> Cut | None:
         """Archive the table's writes so far, within `FLUSH_S`. `restorable`: also wait until it may be deleted."""
+        verify = restorable
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FLUSH_FAILING_S if self._problem_of(table) else FLUSH_S):
                 while self._needs().get(table, Needs()).follows:
@@ -158,7 +159,8 @@ class ArchiveService:
                     archiver = self._table_archiver(table)
                     if archiver is None and self._archiver is not None:
                         self._archiver.wake()
-                    cut = None if archiver is None else await archiver.flush()
+                    cut = None if archiver is None else await archiver.flush(verify=verify)
+                    verify &= cut is None
                     if archiver and cut and (not restorable or self._may_delete(archiver.manifest, cut)):
                         return cut
                     await asyncio.sleep(POLL_S)

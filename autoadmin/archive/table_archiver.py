@@ -49,7 +49,7 @@ class TableArchiver:
         self._waiting: list[asyncio.Future[Cut | None]] = []
         self._woken = asyncio.Event()
         self._copy_at = self._changed_at = 0.0
-        self._store_failed = self._deleted = False
+        self._store_failed = self._deleted = self._verifies = False
         self.problem = ""
         self.through = int(context.clock.wall() * 1000)
         """The archive has all changes up to this time. It is ahead of the manifest while the table is idle."""
@@ -90,8 +90,12 @@ class TableArchiver:
         """The table's needs have changed."""
         self._woken.set()
 
-    def flush(self) -> asyncio.Future[Cut | None]:
-        """A moment that includes all writes acknowledged so far; None if the archive does not follow the table."""
+    def flush(self, *, verify: bool = False) -> asyncio.Future[Cut | None]:
+        """A moment that includes all writes acknowledged so far; None if the archive does not follow the table.
+
+        `verify`: also look for damage first, if the table is small.
+        """
+        self._verifies |= verify
         self._waiting = [each for each in self._waiting if not each.done()]
         self._waiting.append(asyncio.get_running_loop().create_future())
         self._woken.set()
@@ -171,6 +175,9 @@ class TableArchiver:
             except (ApiError, StoreFullError):
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
+        if waiting and self._verifies:
+            await self._upkeep.verify_present()
+            self._verifies = False
         if waiting:
             await writer.claim.check(fresh=True)  # a copy of the cluster that claims later takes over this moment too
         await self._maintain(lambda: _resolve(waiting, cut))

@@ -19,6 +19,7 @@ from trizone.cluster.objects.store import StoreFullError
 
 GRACE_MS = 600_000
 """Times stay this long after they leave the window, for a restore that was just accepted."""
+QUICK_CHECK_BYTES = 32 << 20
 
 
 class Upkeep:
@@ -48,6 +49,17 @@ class Upkeep:
             await self._copy_inherited()
         elif self._unscrubbed or scrubbed_s >= self._context.settings.archive_scrub_interval:
             await self._scrub(needs())
+
+    async def verify_present(self) -> None:
+        """Check what restores the last time, unless that would hold up a request."""
+        saved, runs = self._writer.saved, list[Run]()
+        for snapshot in saved.snapshots[-1:] if saved.is_current else ():
+            try:
+                runs += (await self._writer.folder.contents_from(saved, snapshot, saved.through)).runs
+            except ArchiveDamagedError as error:
+                await self._writer.record_damage(error.name)
+        for run in runs if sum(run.size for run in runs) <= QUICK_CHECK_BYTES else ():
+            await self._verify(run)
 
     async def _prune(self, needs: Needs) -> None:
         saved, wanted = self._writer.saved, list(needs.periods)
