@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
 from tests.simulation.shape import Shape
 from trizone.autoadmin.archive.changes import ChangeCopy
 from trizone.cluster.archive.manifest import pruned
@@ -41,7 +42,7 @@ MUTANTS = {
 
 @pytest.mark.parametrize("seed", [3, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 25))])
 def test_restores_match_the_history_under_all_faults(seed):
-    outcome = run_backups(seed)
+    outcome = run_backup_storm(seed)
     assert not outcome.violations, outcome.report()
     assert outcome.tally.events["restores compared"]
 
@@ -51,8 +52,70 @@ def test_restores_match_the_history_under_all_faults(seed):
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_broken_rule_is_found(name):
     target, broken = MUTANTS[name]
-    outcomes = (run_backups(seed, CALM, partial(patch, f"trizone.{target}", broken)) for seed in range(1, 31))
+    outcomes = (run_backup_storm(seed, CALM, partial(patch, f"trizone.{target}", broken)) for seed in range(1, 31))
     found = next((outcome for outcome in outcomes if outcome.violations), None)
     assert found is not None
     print(found.seed, found.violations[0])
-    assert not run_backups(found.seed, CALM).violations
+    assert not run_backup_storm(found.seed, CALM).violations
+
+
+async def _nothing(*_):
+    pass
+
+
+def _only_halves(data):
+    return data[: len(data) // 2], data[len(data) // 2 :]
+
+
+async def _last_file(folder):
+    key = max([each.key async for each in folder.store.list(folder.manifests)], default="")
+    return await folder.first_intact([key.removeprefix(folder.manifests)] if key else [])
+
+
+async def _no_damage(_check, _runs):
+    return []
+
+
+HISTORY_MUTANTS = {
+    "a rolled-back cluster trusts the archive": {
+        "autoadmin.archive.claim.FolderClaim._compare_claims": _nothing,
+        "autoadmin.archive.claim.FolderClaim.knows": lambda *_: True,
+        "storagenode.followers.archive_feed.ArchiveFeed._continues": lambda *_: True,
+    },
+    "a node accepts the cursor of another log": {
+        "storagenode.followers.archive_feed.ArchiveFeed._continues": lambda *_: True
+    },
+    "a copy deletes without a grace period": {"autoadmin.archive.sweep.Sweeper._has_expired": lambda *_: True},
+    "a fork does not copy what it inherits": {"autoadmin.archive.writer.TableWriter.copy_inherited": _nothing},
+    "disaster recovery takes the manifest's last time": {"cluster.archive.check.TableCheck._damaged": _no_damage},
+    "the last file is the only manifest": {
+        "cluster.archive.folder.TableFolder.find_manifest": _last_file,
+        "cluster.archive.encoding._copies": _only_halves,
+    },
+}
+
+
+@contextmanager
+def _patched(patches):
+    with ExitStack() as stack:
+        for target, broken in patches.items():
+            stack.enter_context(patch(f"trizone.{target}", broken))
+        yield
+
+
+@pytest.mark.parametrize("seed", [3, 5, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 41))])
+def test_each_copy_of_a_cluster_restores_its_own_history(seed):
+    outcome = run_copies(seed)
+    assert not outcome.violations, outcome.report()
+    assert outcome.tally.events["restores compared"]
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("name", HISTORY_MUTANTS)
+def test_a_broken_rule_of_histories_is_found(name):
+    outcomes = (run_copies(seed, partial(_patched, HISTORY_MUTANTS[name])) for seed in range(1, 101))
+    found = next((outcome for outcome in outcomes if outcome.violations), None)
+    assert found is not None
+    print(found.seed, found.violations[0])
+    assert not run_copies(found.seed).violations

@@ -2,6 +2,8 @@
 
 On odd seeds all clocks are exact, and random moments are restored. On even ones the clocks differ and jump, and backups
 are restored: each must equal the table at a time during its CreateBackup.
+
+The scenario `backups` runs `histories.py` for every seed, and this storm, which costs far more, for two seeds in nine.
 """
 
 from __future__ import annotations
@@ -15,9 +17,11 @@ from unittest.mock import patch
 
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.simulation.client import SimulatedClient
+from tests.simulation.scenarios.histories import run_histories
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
 from tests.simulation.shape import Shape, draw_shape
 from tests.simulation.simulated_machine import START_OF_TIME, SimulatedClock
+from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.jobs import JOBS
 
 TABLE = "ledger"
@@ -60,9 +64,45 @@ class BackupsPlan(StormPlan):
     shape: Shape | None = None
 
 
-def run_backups(seed, plan=BackupsPlan(), mutate=nullcontext):
-    with small_sizes():
-        return run_scenario(lambda folder: _Backups(seed, plan, folder), mutate).outcome()
+def run_backups(seed, plan=BackupsPlan()):
+    outcome = run_copies(seed)
+    if seed % 9 < 2:
+        storm = run_backup_storm(seed, plan)
+        storm.tally.add(outcome.tally)
+        storm.violations += outcome.violations
+        return storm
+    return outcome
+
+
+def run_copies(seed, mutate=nullcontext):
+    with small_sizes(), _exact_counts() as miscounts:
+        run = run_histories(seed, mutate)
+    writes, messages = (
+        sum(len(copy.states) for copy in run.copies),
+        sum(copy.cluster.network.messages for copy in run.copies),
+    )
+    tally = Tally(writes, writes, messages, run.seconds, events=+run.counts)
+    return Outcome(seed, run.plot, run.violations + miscounts, tally, run.copies[-1].cluster.trace, "backups")
+
+
+def run_backup_storm(seed, plan=BackupsPlan(), mutate=nullcontext):
+    with small_sizes(), _exact_counts() as miscounts:
+        outcome = run_scenario(lambda folder: _Backups(seed, plan, folder), mutate).outcome()
+    outcome.violations += miscounts
+    return outcome
+
+
+@contextmanager
+def _exact_counts():
+    """A new snapshot would hide it if the archive and the nodes counted differently."""
+    reasons, distrust = [], BackupKeeper._distrust
+
+    async def noted(keeper, reading, reason):
+        reasons.append(f"a backup is distrusted: {reason}")
+        await distrust(keeper, reading, reason)
+
+    with patch.object(BackupKeeper, "_distrust", noted):
+        yield reasons
 
 
 class _Backups(Scenario):

@@ -1,0 +1,178 @@
+"""`trizone archive verify`, cluster restores from damaged or shared archives, and restores into another region."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from contextlib import contextmanager
+
+import boto3
+import pytest
+
+from tests.integration.launching import eventually, running
+from tests.integration.test_backups import back_up, contents, put, refusal
+from tests.simulation.checkers.restores import recovery_request, table_request
+from trizone.__main__ import main
+
+pytestmark = pytest.mark.timeout(240)
+
+
+def client_at(endpoint, region="us-east-1"):
+    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+    return boto3.client("dynamodb", endpoint_url=endpoint, region_name=region, **keys)
+
+
+def latest_time(client, table="orders"):
+    shown = client.update_continuous_backups(**recovery_request(table))["ContinuousBackupsDescription"]
+    return shown["PointInTimeRecoveryDescription"]["LatestRestorableDateTime"]
+
+
+class Site:
+    """Clusters that share the archive in a folder."""
+
+    def __init__(self, folder, capsys):
+        self.folder, self.archive, self._capsys = folder, folder / "archive", capsys
+        self.target = ()
+
+    @contextmanager
+    def cluster(self, name):
+        data = ("--data", str(self.folder / name))
+        with running("--port", "0", *data, "--set", f"archive={self.archive.as_uri()}") as up:
+            self.endpoint, self.target = up.endpoint(), data
+            yield client_at(self.endpoint)
+        self.target = ()
+
+    def command(self, *words, code=0, alone=False):
+        ended, shown = main([*map(str, words), *(() if alone else self.target)]), self._capsys.readouterr()
+        assert ended == code, shown
+        return shown.out if "--json" in words else shown.out + shown.err
+
+    def verdicts(self, *words, code):
+        report = json.loads(
+            self.command("archive", "verify", "--json", "--archive", self.archive, *words, code=code, alone=True)
+        )
+        return {each["kind"]: each["restorable"] for each in report["entries"]}, report["damage"]
+
+
+@pytest.fixture
+def site(tmp_path, capsys):
+    return Site(tmp_path, capsys)
+
+
+def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
+    with site.cluster("old") as client:
+        assert "no backups" in site.command("archive", "verify")
+        client.create_table(**table_request("orders"))
+        put(client, "orders", a=1)
+        early = latest_time(client)
+        put(client, "orders", b=2)
+        site.command("cluster", "backup", "nightly")
+        put(client, "orders", c=3)
+        latest_time(client)
+        before = set(site.archive.glob("clusters/*/data/*/*"))
+        put(client, "orders", d=4)
+        latest_time(client)
+        assert "Everything can be restored" in site.command("archive", "verify", "--read-data")
+        assert "nightly" in site.command("archive", "verify", site.endpoint, alone=True)
+    (last,) = set(site.archive.glob("clusters/*/data/*/*")) - before
+    last.write_bytes(b"?" + last.read_bytes()[1:])
+    whole = {"backup": "yes", "window": "yes", "cluster backup": "yes", "latest state": "yes"}
+    assert site.verdicts(code=0) == (whole, [])
+    damage = [{"key": str(last.relative_to(site.archive)), "problem": "damaged"}]
+    assert site.verdicts("--read-data", code=1) == (whole | {"window": "partly"}, damage)
+    assert "no archive of Trizone" in site.command("archive", "verify", "--archive", site.folder / "typo", code=1)
+    assert "--archive" in site.command("archive", "verify", "--data", site.folder / "old", code=1)
+    next(site.archive.glob("catalogs/latest-*")).unlink()
+
+    with site.cluster("new") as client:
+        now = f"{last.stat().st_mtime + 1:.3f}"
+        assert last.name in site.command("cluster", "restore", "--time", now, code=1)
+        assert "only its own time" in site.command("cluster", "restore", "nightly", "--time", now, code=2)
+        assert "created after" in site.command("cluster", "restore", "--time", "2020-01-01", code=1)
+        assert client.list_tables()["TableNames"] == []
+        assert "its last intact time" in site.command("cluster", "restore", code=1)
+        assert contents(client, "orders") == {"a": 1, "b": 2, "c": 3}
+        client.delete_table(TableName="orders")
+        former = f"latest-{last.parents[2].name}"
+        site.command("cluster", "restore", former, "--time", early.isoformat())
+        assert contents(client, "orders") == {"a": 1}
+
+
+@pytest.mark.slow
+def test_names_of_cluster_backups_belong_to_their_cluster(site):
+    for name in ("one", "two"):
+        with site.cluster(name) as client:
+            client.create_table(**table_request(name))
+            if name == "two":
+                assert "belongs to another cluster" in site.command("cluster", "backup", "--delete", "nightly", code=1)
+                site.command("cluster", "backup", "nightly")
+                site.command("cluster", "backup", "--delete", "nightly")
+            site.command("cluster", "backup", "nightly")
+            if name == "one":
+                first = next(site.archive.glob("clusters/*")).name
+    with site.cluster("new") as client:
+        assert f"{first}/nightly" in site.command("cluster", "restore", "nightly", code=1)
+        site.command("cluster", "restore", f"{first}/nightly")
+        assert client.list_tables()["TableNames"] == ["one"]
+        site.command("cluster", "backup", "--delete", f"{first}/nightly")
+        assert client.list_backups()["BackupSummaries"] == []
+        assert site.command("cluster", "backup", "--list").count("nightly") == 1
+
+
+@pytest.mark.slow
+def test_an_original_keeps_what_its_copy_deletes_and_then_needs_only_its_own_folder(site):
+    with site.cluster("original") as client:
+        client.create_table(**table_request("orders"))
+        put(client, "orders", a=1)
+        early = latest_time(client)
+        site.command("cluster", "backup", "nightly")
+    (shared,) = site.archive.glob("clusters/*")
+    shutil.copytree(site.folder / "original", site.folder / "copy")
+    with site.cluster("copy") as client:
+        put(client, "orders", copy=1)
+        site.command("cluster", "backup", "--delete", "nightly")
+        client.delete_table(TableName="orders")
+    with site.cluster("original") as client:
+        eventually(lambda: "has forked" in (shown := site.command("status")) and "still need" not in shown)
+        assert json.loads(site.command("status", "--json"))["archive"]["forked_from"] == shared.name
+        site.verdicts("--read-data", code=0)
+        shutil.rmtree(shared)
+        (site.archive / f"catalogs/latest-{shared.name}").unlink()
+        assert "cluster backup" in site.command("archive", "verify", "--read-data")
+        client.restore_table_to_point_in_time(SourceTableName="orders", TargetTableName="then", RestoreDateTime=early)
+        assert contents(client, "then") == {"a": 1}
+    with site.cluster("new") as client:
+        site.command("cluster", "restore", "nightly")
+        assert contents(client, "orders") == {"a": 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_table_is_restored_into_another_region(site, is_shared):
+    shared = ("--set", f"archive={site.archive.as_uri()}") if is_shared else ()
+    data = site.folder / "data"
+    with running("--port", "0", "--data", str(data), "--regions", "us-east-1,eu-west-1", *shared) as up:
+        up.endpoint()
+        home, away = (
+            client_at(json.loads((data / region / "run.json").read_text())["endpoint"], region)
+            for region in ("us-east-1", "eu-west-1")
+        )
+        table = home.create_table(**table_request("orders"))["TableDescription"]["TableArn"]
+        put(home, "orders", a=1)
+        early, backup = latest_time(home), back_up(home, "orders")
+        put(home, "orders", b=2)
+        plain, restore = {"SSESpecificationOverride": {"Enabled": False}}, away.restore_table_to_point_in_time
+        shown = away.restore_table_from_backup(BackupArn=backup, TargetTableName="backup", **plain)["TableDescription"]
+        assert (shown["RestoreSummary"]["SourceTableArn"], "eu-west-1" in shown["TableArn"]) == (table, True)
+        restore(SourceTableArn=table, TargetTableName="early", RestoreDateTime=early, **plain)
+        restore(SourceTableArn=table, TargetTableName="latest", UseLatestRestorableTime=True, **plain)
+        assert [contents(away, name) for name in ("backup", "early", "latest")] == [
+            {"a": 1},
+            {"a": 1},
+            {"a": 1, "b": 2},
+        ]
+        assert "must be provided" in refusal(away.restore_table_from_backup, BackupArn=backup, TargetTableName="other")
+        unknown = {"TargetTableName": "other", "UseLatestRestorableTime": True, **plain}
+        assert "TableNotFound" in refusal(restore, SourceTableArn=table + "x", **unknown)
+        assert "Invalid AWS region" in refusal(restore, SourceTableArn=table.replace("us-east", "us-west"), **unknown)
+        assert "window" in site.command("archive", "verify", "--data", data)
