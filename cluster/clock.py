@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import Protocol
 
 
@@ -24,9 +25,7 @@ class Clock(Protocol):
 class SystemClock:
     """The machine's clocks."""
 
-    def boottime(self) -> float:
-        """CLOCK_BOOTTIME in seconds."""
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    boottime = staticmethod(partial(time.clock_gettime, time.CLOCK_BOOTTIME))  # a request reads it several times
 
     def wall(self) -> float:
         """Wall-clock seconds since the Unix epoch."""

@@ -92,6 +92,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         "_body",
         "_body_size",
         "_client",
+        "_counted",
         "_discarded",
         "_ended",
         "_headers",
@@ -125,6 +126,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._target = b""
         self._body: list[bytes] = []
         self._body_size = 0
+        self._counted = 0  # of the body, in the intake
         self._room: Reservation | None = None  # for the large body that arrives
         self._unwritten = 0  # bytes of replies that the socket has not taken
         self._unsent = 0  # those, and the replies that wait behind an unanswered request
@@ -242,7 +244,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         headers[name] = value
 
     def on_headers_complete(self) -> None:
-        """Check the size of the head and the headers that describe the body."""
+        """Check the size of the head. That of the body is checked if it does not arrive with the head."""
         self._in_head = False
         if self._refused:
             return
@@ -250,9 +252,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         # The received bytes may include a body, so count exactly only if they could exceed the limit.
         if not 0 < self._unused <= headers_max and _size_of_head(self._target, self._headers) > headers_max:
             self._stop_after(refusal(400, "The headers are too long."))
-        elif _announced(self._headers) > self._server.body_max:
-            self._stop_after(too_large())
-        elif b"expect" in self._headers:
+        elif b"expect" in self._headers and _announced(self._headers) <= self._server.body_max:
             self._continue()
 
     def on_body(self, body: bytes) -> None:
@@ -261,11 +261,9 @@ class HttpConnection(asyncio.BufferedProtocol):
             return
         self._unused = 0
         self._body_size += len(body)
-        self._server.intake.arriving += len(body)
         if self._body_size > self._server.body_max:
             self._stop_after(too_large())
         elif self._room is not None and self._room.is_refused:
-            self._server.intake.arriving -= len(body)
             self._body_size -= len(body)
             self._discard(len(body))
         else:
@@ -292,7 +290,9 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._regulate()
         body = self._body[0] if len(self._body) == 1 else b"".join(self._body)
         server, room, self._room = self._server, self._room, None
-        self._release_body()
+        self._body, self._body_size = [], 0
+        if self._counted:
+            self._release_body()
         received = HttpRequest(
             parser.get_method(), self._target, self._headers, body, None, self._address, self._secure
         )
@@ -388,8 +388,8 @@ class HttpConnection(asyncio.BufferedProtocol):
         exchange.respond(answer)
 
     def _release_body(self) -> None:
-        self._server.intake.arriving -= self._body_size
-        self._body_size = 0
+        self._server.intake.arriving -= self._counted
+        self._body_size = self._counted = 0
         self._body = []
         if self._room is not None:
             room, self._room = self._room, None
@@ -400,6 +400,11 @@ class HttpConnection(asyncio.BufferedProtocol):
         """A body is incomplete. If it is large, it stays in the socket until it has its room."""
         intake = self._server.intake
         size = _announced(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)
+        if size > self._server.body_max and self._room is None and b"content-length" in self._headers:
+            self._stop_after(too_large())
+            return
+        intake.arriving += self._body_size - self._counted
+        self._counted = self._body_size
         if asks := self._room is None and size > SMALL_BODY_BYTES:
             self._room = intake.ask(size, self._server.clock.boottime(), self._proceed)
             self._regulate()

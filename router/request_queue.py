@@ -1,7 +1,7 @@
 """Passes parsed requests to the gateway: when the event loop has read all ready connections, or when it is their turn.
 
 Requests that are handled back to back, without socket reads in between, take about a tenth less of the router's CPU.
-While the router has little to do, small requests of one call go around the `FairQueue`, which saves them a twentieth.
+While the router has little to do, small and simple requests go around the `FairQueue`, which saves them a twentieth.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from trizone.router.fair_queue import TURN_WEIGHT, FairQueue, Ticket
 from trizone.router.http_bodies import inflate_request
 from trizone.router.http_buffers import UnsentReplies
 from trizone.router.http_messages import NO_REPLY, Handle, HttpRequest, HttpResponse, Respond
-from trizone.router.request_weight import ONE_CALL, flow_and_weight
+from trizone.router.request_weight import FEW_CALLS, flow_and_weight
 
 REQUESTS_MAX: Final = 32
 """So many requests that go around the fair queue are handled at once, so that the nodes get work."""
 SMALL_BYTES: Final = 4 << 10
-CALM_CALLS: Final = 128
-"""Below this number of calls in flight, and of requests in one iteration, the router has little to do."""
+CALM_CALLS, CALM_REQUESTS = 192, 128
+"""Below these numbers of calls in flight and of requests in one iteration, the router has little to do."""
 REQUEST_BYTES: Final = 2 << 10
 """The memory of a waiting request besides its body."""
 NOTICEABLE_SECONDS: Final = 0.05
@@ -73,13 +73,13 @@ class RequestQueue:
         """Handle the request in the next iteration, or when it is its turn."""
         requests, headers = self._requests, request.headers
         if not requests:
-            self._is_calm = max(self._calls(), self._handled) < CALM_CALLS and not self._replies.is_full
+            self._is_calm = self._handled < CALM_REQUESTS and self._calls() < CALM_CALLS and not self._replies.is_full
         if request.is_refused:
             self._refuse(request, respond, "waited")
         elif b"content-encoding" in headers and request.sent is None:
             self._enqueue(request, respond, "compressed", TURN_WEIGHT // 16)  # it is weighed once it is inflated
         elif len(request.body) > SMALL_BYTES or not (
-            (self._is_calm and headers.get(b"x-amz-target") in ONE_CALL) or request.method != b"POST"
+            (self._is_calm and headers.get(b"x-amz-target") in FEW_CALLS) or request.method != b"POST"
         ):
             self._enqueue(request, respond, *flow_and_weight(headers.get(b"x-amz-target", b""), request.body))
         else:

@@ -45,8 +45,10 @@ _KINDS: Final = {
     b"DynamoDBStreams_20120810.GetRecords": _Kind(_SHARD, weight_min=4 * WEIGHT_MIN),
 }
 
-ONE_CALL: Final = frozenset(_DYNAMODB + name for name in b"GetItem PutItem UpdateItem DeleteItem Query".split())
-"""The targets whose requests are one call to a node."""
+FEW_CALLS: Final = frozenset(
+    _DYNAMODB + name for name in b"GetItem PutItem UpdateItem DeleteItem Query TransactWriteItems".split()
+)
+"""The targets for which a small body means few calls to nodes, and no reply that the router assembles."""
 
 
 def flow_and_weight(target: bytes, body: bytes) -> tuple[Hashable, int]:

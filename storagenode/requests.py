@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 
 from google.protobuf.message import Message
@@ -22,8 +22,8 @@ from trizone.storagenode.state.decisions import Result
 
 BATCH_BYTES = 1 << 20
 """A message to a router is cut at about this size, far below what the network carries."""
-UNSENT_BYTES_MAX = 2 << 20
-"""While this many bytes of replies wait for the stream, its requests wait too."""
+UNSENT_BATCHES_MAX = 2
+"""While this many full messages wait for the stream, its requests wait too."""
 WORKING_SECONDS = 0.1
 """The interval between signs of life while replies are owed, a fifth of the default `silent_node_seconds`."""
 TELL_SECONDS = 0.05
@@ -36,20 +36,6 @@ _ITEMS = storage_pb2.QueryReply.ITEMS_FIELD_NUMBER
 _WORKING = storage_pb2.ReplyBatch(working=True).SerializeToString()
 
 _log = logging.getLogger(__name__)
-
-
-def _messages(replies: list[tuple[bytes, ...]]) -> Iterator[bytes]:
-    """Serialized batches of these replies, cut at about `BATCH_BYTES`. Each reply comes in parts."""
-    parts: list[bytes] = []
-    size = 0
-    for reply in replies:
-        parts += reply
-        size += sum(map(len, reply))
-        if size >= BATCH_BYTES:
-            yield b"".join(parts)
-            parts, size = [], 0
-    if parts:
-        yield b"".join(parts)
 
 
 class RouterConnection:
@@ -79,8 +65,9 @@ class RouterConnection:
         """Calls that were received and not answered. The dispatcher counts them in."""
         self.is_congested = False
         self.backlog = Backlog(clock, tasks, load, lambda: self.is_congested)
-        self._replies: list[tuple[bytes, ...]] = []
-        self._unsent_bytes = 0
+        self._full: list[bytes] = []  # messages that wait for the stream
+        self._parts: list[bytes] = []  # of the next one
+        self._size = 0
         self._closed = False
         self._timer: asyncio.TimerHandle | None = None
         self._sender = Sender(stream, self._messages, self.close)
@@ -100,10 +87,12 @@ class RouterConnection:
                 self._slow_log.add(responder.received_at + seconds, partial(responder.description, result, seconds))
         size = sum(map(len, content))
         head += before_bytes(result, size)
-        self._replies.append((before_bytes(_REPLIES, len(head) + size), head, *content))
-        self._unsent_bytes += size + len(head)
-        if self._unsent_bytes >= UNSENT_BYTES_MAX:
-            self.is_congested = True
+        size += len(head)
+        self._parts += (before_bytes(_REPLIES, size), head, *content)
+        self._size += size
+        if self._size >= BATCH_BYTES:
+            self._cut()
+            self.is_congested = len(self._full) >= UNSENT_BATCHES_MAX
         self._sender.wake()
 
     async def serve(self, handle: Callable[[storage_pb2.RequestBatch, int, RouterConnection], None]) -> None:
@@ -130,7 +119,7 @@ class RouterConnection:
     def close(self) -> None:
         """End the stream, and drop its requests and replies."""
         self._closed = True
-        self._replies.clear()
+        self._full, self._parts = [], []
         self._sender.close()
         self._stream.close()
         self.backlog.close()
@@ -139,13 +128,19 @@ class RouterConnection:
         self._timer = None
         if self.owed and not self._closed:
             self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
-            if not self._replies and not self._is_stuck():
-                self._replies.append((_WORKING,))
+            if not self._parts and not self._is_stuck():
+                self._parts.append(_WORKING)
                 self._sender.wake()
 
+    def _cut(self) -> None:
+        self._full.append(b"".join(self._parts))
+        self._parts, self._size = [], 0
+
     def _messages(self) -> list[bytes]:
-        replies, self._replies, self._unsent_bytes, self.is_congested = self._replies, [], 0, False
-        return list(_messages(replies))
+        if self._parts:
+            self._cut()
+        messages, self._full, self.is_congested = self._full, [], False
+        return messages
 
 
 class Responder:

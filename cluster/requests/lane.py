@@ -197,28 +197,31 @@ class Lane:
         self._under_way = max(len(self.unanswered) + len(waiting) + len(self.held), self._under_way * 31 // 32)
         third = self._under_way // PARTS + 1  # rounded up, to leave no remainder
         self._part = min(max(PART_MIN, third), PART_MAX)
-        messages = [self._serialized(requests) for requests in _cut(self._due(waiting))]
+        messages = [self._serialized(requests) for requests in self._due(waiting)]
         if self._cancelled:
             cancelled, self._cancelled = self._cancelled, []
             batch = storage_pb2.RequestBatch(cluster_id=self._cluster_id, cancelled=cancelled)
             messages.append(batch.SerializeToString())
         return messages
 
-    def _due(self, waiting: list[PendingRequest]) -> list[PendingRequest]:
-        """The requests to send now, with their sizes set: the small ones, then some of the large."""
-        due, large = [], self._large
+    def _due(self, waiting: list[PendingRequest]) -> list[list[PendingRequest]]:
+        """The requests to send now, by message: the small ones, then some of the large."""
+        due, large, total = [], self._large, 0
         for request in waiting:
             if request.done is None:
                 continue
             operation = request.call.operation
             if type(operation) is PlainPut:
-                request.size = len(operation.item)
-            elif not request.size:
-                request.size = operation.ByteSize()  # type: ignore[union-attr]
-            if request.size <= SMALL_BYTES:
+                size = request.size = len(operation.item)
+            else:
+                size = request.size = request.size or operation.ByteSize()  # type: ignore[union-attr]
+            if size <= SMALL_BYTES:
                 due.append(request)
+                total += size
             else:
                 large.append(request)
+        if not large and total <= BATCH_BYTES_MAX and 0 < len(due) <= BATCH_REQUESTS_MAX:
+            return [due]
         room = LARGE_BYTES_AT_ONCE
         while large and room > 0:
             if (request := large.popleft()).done is not None:
@@ -226,7 +229,7 @@ class Lane:
                 room -= request.size
         if large:
             self._wake()
-        return due
+        return _cut(due) if due else []
 
     def _serialized(self, requests: list[PendingRequest]) -> bytes:
         now = self._clock.boottime()
@@ -241,8 +244,6 @@ class Lane:
 
 def _cut(requests: list[PendingRequest]) -> list[list[PendingRequest]]:
     """The requests by message."""
-    if len(requests) <= BATCH_BYTES_MAX // SMALL_BYTES and (not requests or requests[-1].size <= SMALL_BYTES):
-        return [requests] if requests else []
     parts, first, size = [], 0, 0
     for at, request in enumerate(requests):
         if at > first and (size + request.size > BATCH_BYTES_MAX or at - first >= BATCH_REQUESTS_MAX):

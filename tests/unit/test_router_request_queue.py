@@ -12,7 +12,7 @@ from tests.simulation.virtual_loop import run_virtual
 from trizone.router.fair_queue import FLOW_WEIGHT, WAITING_BYTES_MAX
 from trizone.router.http_buffers import UnsentReplies
 from trizone.router.http_messages import NO_REPLY, HttpRequest, HttpResponse
-from trizone.router.request_queue import CALM_CALLS, REQUESTS_MAX, RequestQueue
+from trizone.router.request_queue import CALM_REQUESTS, REQUESTS_MAX, RequestQueue
 
 MIB = 1 << 20
 
@@ -88,7 +88,7 @@ async def test_a_full_batch_is_handled_at_once(router):
 def test_a_flood_waits_and_other_requests_pass_it(operation, padding):
     async def flood(router):
         await router.send(*(request(operation, padding=padding) for _ in range(450)))
-        assert len(router.running) <= CALM_CALLS + 256
+        assert len(router.running) <= CALM_REQUESTS + 256
         assert router.queue.fair.waiting == 450 - len(router.running)
         others = [request(table="other"), request("DeleteItem"), request(operation, "other", padding)]
         await router.send(*others)
@@ -156,7 +156,7 @@ async def test_a_waiting_request_whose_client_has_left_never_starts(router):
 
 @virtual
 async def test_requests_stuck_on_one_partition_do_not_hold_up_the_table(router):
-    await router.send(*(request() for _ in range(CALM_CALLS + 256)), late := request())
+    await router.send(*(request() for _ in range(CALM_REQUESTS + 256)), late := request())
     assert not router.runs(late)
     await asyncio.sleep(0.7)
     assert router.runs(late)
