@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import re
 import resource
 import shlex
@@ -26,7 +27,7 @@ from urllib.request import urlopen
 import uvloop
 
 from bench.flood import Flooded, flood, probe
-from bench.overload_kinds import KINDS, load_tables, other_get, requests_of
+from bench.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
 from bench.pairs import checked_out
 from bench.server import started_cluster
 
@@ -117,7 +118,7 @@ def _old_peak(kind: str, source: Path, options: argparse.Namespace) -> float:
             flooded = uvloop.run(flood(endpoint, requests, other, connections, options.seconds, lambda: None))
             if flooded.rate < peak / 2 or flooded.refused:
                 for pid in pids:  # a stalled process would take long to stop
-                    subprocess.run(["kill", "-KILL", str(pid)], check=False)
+                    os.kill(pid, signal.SIGKILL)
                 return max(peak, flooded.rate)
             peak = max(peak, flooded.rate)
     return peak
@@ -125,8 +126,10 @@ def _old_peak(kind: str, source: Path, options: argparse.Namespace) -> float:
 
 def _measure(kind: str, old_source: Path | None, options: argparse.Namespace) -> bool:
     old_peak = _old_peak(kind, old_source, options) if old_source else 0.0
-    with _cluster(options.up) as cluster:
-        steps = [cluster.step(kind, connections, options.seconds) for connections in options.connections]
+    steps = []
+    for some in [[each] for each in options.connections] if kind in FILLING else [options.connections]:
+        with _cluster(options.up) as cluster:
+            steps += [cluster.step(kind, connections, options.seconds) for connections in some]
     peak = max(step.flooded.rate for step in steps) or 1
     for connections, (flooded, before, after, megabytes, elections) in zip(options.connections, steps, strict=True):
         print(
@@ -145,7 +148,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.overload", description=__doc__)
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--connections", nargs="+", type=int, default=[16, 128, 1000])
-    parser.add_argument("--seconds", type=float, default=4.0, help="per measurement, after one of warm-up (4)")
+    parser.add_argument("--seconds", type=float, default=3.0, help="per measurement, after one of warm-up (3)")
     parser.add_argument("--busy-core", action="store_true", help="keep one core busy with another process")
     parser.add_argument("--against", metavar="COMMIT", help="also measure the peaks of this commit")
     parser.add_argument("--up", default="", metavar="FLAGS", help="flags of trizone up")

@@ -85,6 +85,8 @@ _FIXED: dict[str, tuple[str, Body]] = {
     "large-partiql": ("ExecuteStatement", {"Statement": """SELECT * FROM "rows" WHERE contains("data", 'y')"""}),
 }
 KINDS: dict[str, Kind] = {name: (lambda _, made=made: made) for name, made in _FIXED.items()} | {"records": _records}
+FILLING = ("large-put", "large-update", "large-batch", "large-transaction")
+"""These write so much that snapshots would slow down the later steps, so each step gets a new cluster."""
 
 
 def _target(operation: str) -> str:
