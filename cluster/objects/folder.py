@@ -115,16 +115,24 @@ class FolderStore:
                 key = f"{folder}/{entry.name}" if folder else entry.name
                 if not key.startswith(prefix) or key.endswith(_PARTIAL):
                     continue
-                if key.encode(errors="replace").decode() != key:
-                    raise AccessDeniedError(f"The file name {key!a} is not UTF-8")
-                if entry.is_symlink():
-                    self._path(key)
+                try:
+                    self._check_entry(key, entry)
+                except AccessDeniedError:
+                    if self._create:
+                        continue  # a stray file in the archive must not hide the others
+                    raise
                 with contextlib.suppress(FileNotFoundError):
                     if entry.is_dir(follow_symlinks=False):
                         found.append(key)
                     elif entry.is_file():
                         found.append(ObjectInfo(key, entry.stat().st_size, _etag(entry.stat())))
         return tuple(found)
+
+    def _check_entry(self, key: str, entry: os.DirEntry[str]) -> None:
+        if key.encode(errors="replace").decode() != key:
+            raise AccessDeniedError(f"The file name {key!a} is not UTF-8")
+        if entry.is_symlink():
+            self._path(key)
 
     def _delete(self, key: str) -> None:
         path = self._path(key)

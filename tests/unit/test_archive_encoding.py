@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import msgspec
 import pytest
 
@@ -12,6 +14,7 @@ from trizone.cluster.archive.encoding import (
     encode_document,
     verify_run,
 )
+from trizone.cluster.objects.folder import FolderStore
 
 
 def flipped(data, at):
@@ -36,3 +39,11 @@ def test_a_document_survives_damage_to_one_copy():
         assert decode_document("name", flipped(data, at), list[int]) == [1, 2, 3]
         with pytest.raises(ArchiveDamagedError):
             decode_document("name", flipped(flipped(data, at), (at + len(data) // 2) % len(data)), list[int])
+
+
+async def test_a_stray_link_or_name_does_not_hide_the_archives_files(tmp_path):
+    store = FolderStore(tmp_path / "archive", create=True)
+    await store.put("manifests/one", b"")
+    (tmp_path / "archive/manifests/link").symlink_to(tmp_path)
+    (tmp_path / "archive/manifests" / os.fsdecode(b"caf\xe9")).touch()
+    assert [each.key async for each in store.list("manifests/")] == ["manifests/one"]
