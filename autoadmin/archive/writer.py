@@ -64,7 +64,7 @@ class TableWriter:
             _log.warning("the archive's manifest %s is damaged, and is ignored", key)
         if not name:
             if await names_in(claim.store, folder.data, names.OBJECT):
-                await self.retire(claim.next_name(), b"")  # they stay for the grace period, in case it is put back
+                await self.retire(claim.next_name(), b"")  # a lost manifest's objects get the grace period too
             manifest = replace(await inherited_manifest(claim, folder.table), scrubbed_at=self._now_ms())
         self.saved, self.saved_name = manifest, name
         await self.save(manifest)

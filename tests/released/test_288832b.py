@@ -1,10 +1,12 @@
 """The data, the interface and a user's program of release 288832b work with this version."""
 
+import tarfile
 from pathlib import Path
 
 import pytest
 
 from tests.released.checks import ROOT, free_ports, run
+from trizone.__main__ import main
 
 RELEASE = Path(__file__).with_name("288832b")
 
@@ -35,3 +37,15 @@ def test_released_interface_is_kept():
 @pytest.mark.slow
 def test_released_program_runs():
     assert "........ " in run(RELEASE / "program.py")
+
+
+@pytest.mark.parametrize("name", ["split", "cluster-backup"])
+def test_verify_accepts_the_released_archives(name, tmp_path, capsys):
+    with tarfile.open(RELEASE / f"data/{name}.tar.xz") as packed:
+        for each in (each for each in packed if each.isfile() and "archive/" in each.name):
+            (tmp_path / each.name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / each.name).write_bytes(packed.extractfile(each).read())
+    (folder,) = tmp_path.rglob("catalogs")
+    assert main(["archive", "verify", "--read-data", "--archive", str(folder.parent)]) == 0
+    shown = capsys.readouterr().out
+    assert ("\nbackup " in shown, "\nwindow " in shown) == (True, True)
