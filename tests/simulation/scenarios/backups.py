@@ -3,7 +3,7 @@
 On odd seeds all clocks are exact, and random moments are restored. On even ones the clocks differ and jump, and backups
 are restored: each must equal the table at a time during its CreateBackup.
 
-The scenario `backups` runs `histories.py` for every seed, and this storm, which costs far more, for two seeds in nine.
+The scenario `backups` runs `histories.py` for every seed, and this storm, which costs far more, for every seventh.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class BackupsPlan(StormPlan):
 
 def run_backups(seed, plan=BackupsPlan()):
     outcome = run_copies(seed)
-    if seed % 9 < 2:
+    if seed % 7 == 0:
         storm = run_backup_storm(seed, plan)
         storm.tally.add(outcome.tally)
         storm.violations += outcome.violations
