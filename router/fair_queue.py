@@ -21,6 +21,10 @@ LIGHT_WEIGHT_MAX: Final = 64 << 10
 LIGHT_POOL: Final = 256 << 20
 """Light requests hold far less memory than their weight, which mostly stands for work."""
 HEAVY_POOL: Final = 40 << 20
+FIRST_WEIGHT_MAX: Final = 2 << 20
+"""A flow with nothing in flight may start a request of this weight in a full pool, up to one and a half times its size.
+Tables that are stuck then do not stop the others.
+"""
 STUCK_SECONDS: Final = 0.5
 """A request is stuck if one that started this much later has ended, or none has for this long. It probably waits for
 one partition and must not hold up the others, so it stops counting against its flow if its pool is at most half full.
@@ -43,6 +47,7 @@ class _Flow(Generic[_Request]):
     waiting: deque[Ticket[_Request]] = field(default_factory=deque)
     waiting_bytes: int = 0
     running: dict[Ticket[_Request], None] = field(default_factory=dict)  # oldest first, without the stuck ones
+    in_flight: int = 0  # with the stuck ones
     used: int = 0
     reply_bytes: int = 0  # a decaying maximum
     ended_at: float = -inf
@@ -91,19 +96,28 @@ class FairQueue(Generic[_Request]):
         self._turns[flow] = None
         return True
 
-    def take(self, now: float, *, light_only: bool = False) -> Iterator[tuple[Ticket[_Request], float]]:
-        """The requests to start now, each with the seconds that it has waited. The caller may stop at any one."""
+    def take(
+        self, now: float, *, replies_pile_up: bool = False, light_only: bool = False
+    ) -> Iterator[tuple[Ticket[_Request], float]]:
+        """The requests to start now, each with the seconds that it has waited. The caller may stop at any one.
+
+        While `replies_pile_up`, a flow runs one heavy request at a time.
+        """
         room, flows = TURN_WEIGHT, deque(self._turns)
         while flows and room > 0:
             flow = flows.popleft()
             weight = max(flow.waiting[0].weight, flow.reply_bytes)
             pool = self._pool(weight)
-            if flow.used >= FLOW_WEIGHT or pool.used >= pool.limit or (light_only and pool is self._heavy):
+            is_first = not flow.in_flight and weight <= FIRST_WEIGHT_MAX
+            if flow.used >= FLOW_WEIGHT or pool.used >= (pool.limit * 1.5 if is_first else pool.limit):
+                continue
+            if pool is self._heavy and (light_only or (replies_pile_up and not is_first)):
                 continue
             ticket = self._pop(flow)
             waited = now - ticket.since
             ticket.weight, ticket.since = weight, now
             flow.running[ticket] = None
+            flow.in_flight += 1
             flow.used += weight
             pool.used += weight
             room -= weight
@@ -115,6 +129,7 @@ class FairQueue(Generic[_Request]):
     def finish(self, ticket: Ticket[_Request], reply_bytes: int | None, now: float) -> None:
         """The request has ended. `reply_bytes` is None if its reply says nothing about the next ones."""
         flow = ticket.flow
+        flow.in_flight -= 1
         flow.ended_at, flow.newest_ended = now, max(flow.newest_ended, ticket.since)
         self._pool(ticket.weight).used -= ticket.weight
         if ticket in flow.running:
@@ -152,7 +167,7 @@ class FairQueue(Generic[_Request]):
 
     def _new_flow(self, name: Hashable) -> _Flow[_Request]:
         if len(self._flows) >= self._flows_max:
-            self._flows = {known: flow for known, flow in self._flows.items() if flow.waiting or flow.running}
+            self._flows = {known: flow for known, flow in self._flows.items() if flow.waiting or flow.in_flight}
             self._flows_max = max(FLOWS_KEPT, 2 * len(self._flows))
         flow = self._flows[name] = _Flow()
         return flow

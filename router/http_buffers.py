@@ -13,16 +13,19 @@ SMALL_BODY_BYTES: Final = 64 << 10
 """A body up to this size is always read at once."""
 SIZE_CLASSES: Final = (256 << 10, 1 << 20, 4 << 20)
 """Larger bodies wait with those of their class, so that the smaller ones pass."""
-RESERVED_SECONDS: Final = 2.0
-"""How long a body keeps its room. After that its client is slow or its table stuck, and others must not wait for it."""
+ARRIVING_SECONDS, ARRIVED_SECONDS = 0.5, 3.0
+"""How long a body keeps its room while it arrives, and then until its request starts. After that its client is slow or
+its table stuck, and others must not wait for it.
+"""
 NEWEST_AFTER_SECONDS: Final = 2.0
 """Once a body has waited this long, every other turn goes to the newest. The clients of old ones may have gone, which
 shows only after their bodies are read.
 """
 
 REPLY_BYTES_MAX: Final = 64 << 20
-"""Beyond this, requests with large replies wait, and slow readers are disconnected. At three times this, any are."""
+"""Beyond this, requests with large replies wait, and stalled readers are disconnected. At three times this, any are."""
 SLOW_READER_SECONDS: Final = 3.0
+"""A reader has stalled if it has taken no byte for this long."""
 
 
 @dataclass(slots=True, eq=False)
@@ -43,11 +46,16 @@ class Reservation:
     size_class: _SizeClass
     granted_at: float | None = None
     is_refused: bool = False
+    has_arrived: bool = False
 
     @property
     def waits(self) -> bool:
         """Whether the body must stay in the socket for now."""
         return self.granted_at is None and not self.is_refused
+
+    def has_lapsed(self, now: float) -> bool:
+        """Whether the room that was granted goes to the next body."""
+        return now - (self.granted_at or 0) >= (ARRIVED_SECONDS if self.has_arrived else ARRIVING_SECONDS)
 
 
 class BodyIntake:
@@ -62,7 +70,7 @@ class BodyIntake:
         self.refused = 0
         self._wait_seconds = wait_seconds
         self._classes = [_SizeClass() for _ in range(len(SIZE_CLASSES) + 1)]
-        self._class_bytes = max(1, bytes_max // (4 * len(self._classes)))
+        self._class_bytes = max(1, bytes_max // (2 * len(self._classes)))
 
     @property
     def waiting(self) -> int:
@@ -104,7 +112,7 @@ class BodyIntake:
                 del size_class.waiting[each]
                 each.is_refused = True
                 each.proceed()
-            for each in [each for each in size_class.reserved if now - (each.granted_at or 0) >= RESERVED_SECONDS]:
+            for each in [each for each in size_class.reserved if each.has_lapsed(now)]:
                 self.release(each, now)
 
 
@@ -117,9 +125,20 @@ def _grant(reservation: Reservation, now: float) -> None:
 class SlowReader(Protocol):
     """A connection whose client has not read all replies."""
 
+    def unwritten_bytes(self) -> int:
+        """What its socket has not taken yet."""
+        ...
+
     def abort(self) -> None:
         """Close at once."""
         ...
+
+
+@dataclass(slots=True)
+class _Held:
+    size: int
+    unwritten: int
+    read_at: float
 
 
 class UnsentReplies:
@@ -130,28 +149,37 @@ class UnsentReplies:
         self.is_full = False
         self.disconnected = 0
         self._bytes_max = bytes_max
-        self._readers: dict[SlowReader, tuple[int, float]] = {}  # bytes, and since when; oldest first
+        self._readers: dict[SlowReader, _Held] = {}  # the one that has not read for longest first
 
     def hold(self, reader: SlowReader, size: int, now: float) -> None:
         """The connection now holds `size` bytes of replies, which may be 0."""
-        before, since = self._readers.get(reader, (0, now))
-        if size:
-            self._readers[reader] = size, since
-        else:
-            self._readers.pop(reader, None)
-        self.size += size - before
+        held = self._readers.get(reader) or self._readers.setdefault(reader, _Held(0, reader.unwritten_bytes(), now))
+        self.size += size - held.size
+        held.size = size
+        if not size:
+            del self._readers[reader]
         self.is_full = self.size > self._bytes_max
         while self.size > 3 * self._bytes_max and len(self._readers) > 1:
-            self._disconnect_oldest()
+            self._disconnect_first()
+
+    @property
+    def is_overfull(self) -> bool:
+        """Whether not even a flow's first request with a large reply should start."""
+        return self.size > 2 * self._bytes_max
 
     def tick(self, now: float) -> None:
-        """Make room by disconnecting the clients that are furthest behind."""
-        while self.is_full and now - next(iter(self._readers.values()))[1] >= SLOW_READER_SECONDS:
-            self._disconnect_oldest()
+        """Note who has read, and make room by disconnecting the clients that have stalled."""
+        for reader, held in list(self._readers.items()):
+            before, held.unwritten = held.unwritten, reader.unwritten_bytes()
+            if held.unwritten < before:
+                held.read_at = now
+                self._readers[reader] = self._readers.pop(reader)
+        while self.is_full and now - next(iter(self._readers.values())).read_at >= SLOW_READER_SECONDS:
+            self._disconnect_first()
 
-    def _disconnect_oldest(self) -> None:
+    def _disconnect_first(self) -> None:
         reader = next(iter(self._readers))
-        self.size -= self._readers.pop(reader)[0]
+        self.size -= self._readers.pop(reader).size
         self.is_full = self.size > self._bytes_max
         self.disconnected += 1
         reader.abort()

@@ -14,10 +14,12 @@ from typing import Protocol, cast
 import httptools
 
 from trizone.cluster.clock import Clock
+from trizone.cluster.https import BUFFERED_BYTES, limit_buffers, write_in_parts
 from trizone.dynamo.errors import internal, overloaded
 from trizone.router.cross_origin import CrossOrigin
 from trizone.router.http_bodies import encode, refusal, too_large
 from trizone.router.http_buffers import SMALL_BODY_BYTES, BodyIntake, Reservation, UnsentReplies
+from trizone.router.http_heads import announced, head_without_offer, size_of_head
 from trizone.router.http_messages import NO_REPLY, Handle, HttpRequest, HttpResponse, may_be_retry
 from trizone.router.limits import Limits, client_of
 
@@ -72,7 +74,7 @@ class _Exchange:
         self.keep_alive = keep_alive
         self.old = old  # HTTP/1.0, which needs an explicit keep-alive header
         self.unread = False  # rejected before it was fully received
-        self.sharing = connection.sharing()  # CORS header lines
+        self.sharing = connection.server.cross_origin.lines(headers) if b"origin" in headers else b""  # CORS lines
         self.request: HttpRequest | None = None  # until it is answered
         self.answer: HttpResponse | None = None
 
@@ -103,7 +105,6 @@ class HttpConnection(asyncio.BufferedProtocol):
         "_refused",
         "_room",
         "_secure",
-        "_server",
         "_since",
         "_stopping",
         "_target",
@@ -112,10 +113,11 @@ class HttpConnection(asyncio.BufferedProtocol):
         "_unused",
         "_unwritten",
         "_writable",
+        "server",
     )
 
     def __init__(self, server: ConnectionHost) -> None:
-        self._server = server
+        self.server = server
         self._transport: asyncio.Transport | None = None
         self._address = ""  # of the client, as policies see it
         self._client: str | None = None  # as limits count it; None: not counted
@@ -149,8 +151,10 @@ class HttpConnection(asyncio.BufferedProtocol):
         )  # uvloop's transports have the interface but are not subclasses
         self._address, client = client_of(transport.get_extra_info("peername"))
         self._secure = transport.get_extra_info("sslcontext") is not None
-        self._server.opened(self)
-        if self._server.limits.opened(client):
+        if self._secure:
+            limit_buffers(self._transport)
+        self.server.opened(self)
+        if self.server.limits.opened(client):
             self._client = client
         else:
             self._refused = True
@@ -159,15 +163,15 @@ class HttpConnection(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Release the connection. Pending responses are discarded."""
         self._transport = None
-        _abandon(self._server, self._pending)
+        _abandon(self.server, self._pending)
         self._pending.clear()
         self._release_body()
         self._unwritten = 0
         self._count_unsent()
         if self._client is not None:
-            self._server.limits.closed(self._client)
+            self.server.limits.closed(self._client)
             self._client = None
-        self._server.closed(self)
+        self.server.closed(self)
 
     def eof_received(self) -> bool:
         """The client has half-closed: send the pending responses, then close."""
@@ -178,30 +182,30 @@ class HttpConnection(asyncio.BufferedProtocol):
             assert exchange.request is not None
             exchange.request.has_left = True
         if unanswered:
-            asyncio.get_running_loop().call_later(HALF_CLOSED_SECONDS, _abandon, self._server, unanswered)
+            asyncio.get_running_loop().call_later(HALF_CLOSED_SECONDS, _abandon, self.server, unanswered)
         return bool(self._pending) and not self._secure  # TLS has no half-close
 
     def pause_writing(self) -> None:
         """Back-pressure: stop reading while the client does not read its responses."""
         self._writable = False
-        self._since = self._server.now
+        self._since = self.server.now
         self._regulate()
 
     def resume_writing(self) -> None:
         """The client reads its responses again."""
         self._writable = True
-        self._since = self._server.now
+        self._since = self.server.now
         self._unwritten = 0
         self._count_unsent()
         self._regulate()
 
     def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
         """Where the next bytes go. All connections share it, since they keep none of it."""
-        return self._server.small_buffer if self._room is None else self._server.large_buffer
+        return self.server.small_buffer if self._room is None else self.server.large_buffer
 
     def buffer_updated(self, nbytes: int) -> None:
         """So many bytes have arrived in the buffer."""
-        self.data_received(self._server.large_buffer[:nbytes])
+        self.data_received(self.server.large_buffer[:nbytes])
 
     def data_received(self, data: bytes | memoryview) -> None:
         """Process received bytes."""
@@ -209,13 +213,13 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._discard(len(data))
             return
         if self._in_head and not self._unused:
-            self._since = self._server.now
+            self._since = self.server.now
         self._unused += len(data)
         try:
             self._feed(data)
         except httptools.HttpParserError:
             self._stop_after(refusal(400, "The request is not HTTP/1.1."))
-        if self._unused > self._server.headers_max:
+        if self._unused > self.server.headers_max:
             self._stop_after(refusal(400, "The headers are too long."))
         if not self._in_head and not self._refused:
             self._make_room()
@@ -248,11 +252,11 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._in_head = False
         if self._refused:
             return
-        headers_max = self._server.headers_max
+        headers_max = self.server.headers_max
         # The received bytes may include a body, so count exactly only if they could exceed the limit.
-        if not 0 < self._unused <= headers_max and _size_of_head(self._target, self._headers) > headers_max:
+        if not 0 < self._unused <= headers_max and size_of_head(self._target, self._headers) > headers_max:
             self._stop_after(refusal(400, "The headers are too long."))
-        elif b"expect" in self._headers and _announced(self._headers) <= self._server.body_max:
+        elif b"expect" in self._headers and announced(self._headers) <= self.server.body_max:
             self._continue()
 
     def on_body(self, body: bytes) -> None:
@@ -261,7 +265,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             return
         self._unused = 0
         self._body_size += len(body)
-        if self._body_size > self._server.body_max:
+        if self._body_size > self.server.body_max:
             self._stop_after(too_large())
         elif self._room is not None and self._room.is_refused:
             self._body_size -= len(body)
@@ -273,7 +277,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         """Dispatch a complete request."""
         self._in_head = True
         self._unused = 0
-        self._since = self._server.now
+        self._since = self.server.now
         if self._refused or self._stopping:
             return
         parser = self._parser
@@ -289,7 +293,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         if len(self._pending) >= PIPELINED_MAX:
             self._regulate()
         body = self._body[0] if len(self._body) == 1 else b"".join(self._body)
-        server, room, self._room = self._server, self._room, None
+        server, room, self._room = self.server, self._room, None
         self._body, self._body_size = [], 0
         if self._counted:
             self._release_body()
@@ -327,12 +331,14 @@ class HttpConnection(asyncio.BufferedProtocol):
                 continue
             last = not exchange.keep_alive or (self._stopping and not pending)
             lines = b"connection: close\r\n" if last else b"connection: keep-alive\r\n" if exchange.old else b""
-            head, body = encode(answer, exchange.headers, self._server.preamble, lines + exchange.sharing)
+            head, body = encode(answer, exchange.headers, self.server.preamble, lines + exchange.sharing)
             if len(body) < COPIED_BYTES_MAX:
                 transport.write(head + body)
+            elif self._secure:
+                write_in_parts(transport, head, body)
             else:
                 transport.writelines((head, body))
-            self._since = self._server.now
+            self._since = self.server.now
             if not self._writable:
                 self._unwritten += len(body)
             if last:
@@ -344,9 +350,9 @@ class HttpConnection(asyncio.BufferedProtocol):
         if not self._reading:
             self._regulate()
 
-    def sharing(self) -> bytes:
-        """The CORS header lines for the latest request, if its origin is allowed."""
-        return self._server.cross_origin.lines(self._headers) if b"origin" in self._headers else b""
+    def unwritten_bytes(self) -> int:
+        """What the socket has not taken yet."""
+        return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     # --- closing and limits ---
 
@@ -360,7 +366,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         """Close at once."""
         if self._transport is not None:
             self._transport.abort()
-            _abandon(self._server, self._pending)
+            _abandon(self.server, self._pending)
             self._pending.clear()
             self._refused = True
 
@@ -388,25 +394,26 @@ class HttpConnection(asyncio.BufferedProtocol):
         exchange.respond(answer)
 
     def _release_body(self) -> None:
-        self._server.intake.arriving -= self._counted
+        self.server.intake.arriving -= self._counted
         self._body_size = self._counted = 0
         self._body = []
         if self._room is not None:
             room, self._room = self._room, None
-            self._server.intake.release(room, self._server.clock.boottime())
+            self.server.intake.release(room, self.server.clock.boottime())
             self._regulate()
 
     def _make_room(self) -> None:
         """A body is incomplete. If it is large, it stays in the socket until it has its room."""
-        intake = self._server.intake
-        size = _announced(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)
-        if size > self._server.body_max and self._room is None and b"content-length" in self._headers:
+        intake = self.server.intake
+        size = announced(self._headers) or (UNKNOWN_BODY_BYTES if self._body_size > SMALL_BODY_BYTES else 0)
+        if size > self.server.body_max and self._room is None and b"content-length" in self._headers:
             self._stop_after(too_large())
             return
-        intake.arriving += self._body_size - self._counted
-        self._counted = self._body_size
+        held = self._body_size + (BUFFERED_BYTES if self._secure and size > SMALL_BODY_BYTES else 0)
+        intake.arriving += held - self._counted
+        self._counted = held
         if asks := self._room is None and size > SMALL_BODY_BYTES:
-            self._room = intake.ask(size, self._server.clock.boottime(), self._proceed)
+            self._room = intake.ask(size, self.server.clock.boottime(), self._proceed)
             self._regulate()
         is_discarded = self._room is not None and self._room.is_refused
         if (asks and self._room is None) or (intake.arriving > intake.bytes_max and not is_discarded):
@@ -415,14 +422,14 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._stop_after(refusal(error.status, error.message, error.type))
 
     def _proceed(self) -> None:
-        self._since = self._server.now
+        self._since = self.server.now
         self._regulate()
 
     def _count_unsent(self) -> None:
         behind = sum(len(exchange.answer.body) for exchange in self._pending if exchange.answer is not None)
         if (unsent := self._unwritten + behind) != self._unsent:
             self._unsent = unsent
-            self._server.replies.hold(self, unsent, self._server.clock.boottime())
+            self.server.replies.hold(self, unsent, self.server.clock.boottime())
 
     def _close_after(self, exchange: _Exchange) -> None:
         """Close the connection after its last response was written."""
@@ -437,7 +444,7 @@ class HttpConnection(asyncio.BufferedProtocol):
     def _discard(self, size: int) -> None:
         """Discard a limited amount of input after a rejection. `look` limits the time."""
         self._discarded += size
-        if self._discarded > LINGER_BODIES * self._server.body_max and self._transport is not None:
+        if self._discarded > LINGER_BODIES * self.server.body_max and self._transport is not None:
             self._transport.abort()
 
     def _feed(self, data: bytes | memoryview) -> None:
@@ -451,7 +458,8 @@ class HttpConnection(asyncio.BufferedProtocol):
             except httptools.HttpParserUpgrade as upgrade:
                 if self._parser.get_method() == b"CONNECT":
                     raise httptools.HttpParserError("no proxy") from None
-                data = _head_without_offer(self._parser, self._target, self._headers) + data[upgrade.args[0] :]
+                method, version = self._parser.get_method(), self._parser.get_http_version()
+                data = head_without_offer(method, version, self._target, self._headers) + data[upgrade.args[0] :]
                 self._parser = httptools.HttpRequestParser(self)
 
     def _regulate(self) -> None:
@@ -483,22 +491,6 @@ def _abandon(server: ConnectionHost, exchanges: Iterable[_Exchange]) -> None:
 
 def _hand_on(room: Reservation, request: HttpRequest, server: ConnectionHost) -> None:
     """A body has arrived. Its request keeps the room until it starts."""
-    request.is_refused = room.is_refused
+    room.has_arrived, request.is_refused = True, room.is_refused
     request.waited = (server.clock.boottime() if room.granted_at is None else room.granted_at) - room.asked_at
     request.release = lambda: server.intake.release(room, server.clock.boottime())
-
-
-def _head_without_offer(parser: httptools.HttpRequestParser, target: bytes, headers: dict[bytes, bytes]) -> bytes:
-    lines = [b"%b %b HTTP/%b" % (parser.get_method(), target, parser.get_http_version().encode())]
-    offer = (b"connection", b"upgrade", b"http2-settings")
-    lines += [b"%b: %b" % header for header in headers.items() if header[0] not in offer]
-    return b"\r\n".join(lines) + b"\r\n\r\n"
-
-
-def _size_of_head(target: bytes, headers: dict[bytes, bytes]) -> int:
-    return len(target) + sum(len(name) + len(value) + 4 for name, value in headers.items())
-
-
-def _announced(headers: dict[bytes, bytes]) -> int:
-    length = headers.get(b"content-length", b"").strip()
-    return int(length) if length.isdigit() else 0

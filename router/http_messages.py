@@ -45,8 +45,8 @@ class HttpRequest(msgspec.Struct):
     def leave_intake(self) -> None:
         """The request no longer waits, so another large body may be read."""
         if self.release is not None:
-            self.release()
-            self.release = None
+            release, self.release = self.release, None
+            release()
 
 
 def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:

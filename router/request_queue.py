@@ -14,7 +14,7 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from trizone.cluster.clock import Clock
-from trizone.router.fair_queue import TURN_WEIGHT, FairQueue, Ticket
+from trizone.router.fair_queue import FairQueue, Ticket
 from trizone.router.http_bodies import inflate_request
 from trizone.router.http_buffers import UnsentReplies
 from trizone.router.http_messages import NO_REPLY, Handle, HttpRequest, HttpResponse, Respond
@@ -26,7 +26,9 @@ SMALL_BYTES: Final = 4 << 10
 CALM_CALLS, CALM_REQUESTS = 192, 128
 """Below these numbers of calls in flight and of requests in one iteration, the router has little to do."""
 REQUEST_BYTES: Final = 2 << 10
-"""The memory of a waiting request besides its body."""
+"""The memory of a waiting request besides its body and headers."""
+COMPRESSED_WEIGHT: Final = 1 << 20
+"""It holds this from its inflation until it starts with its real weight, so that only a few wait inflated."""
 NOTICEABLE_SECONDS: Final = 0.05
 """A shorter wait is not counted."""
 TURN_SECONDS: Final = 0.01
@@ -77,7 +79,7 @@ class RequestQueue:
         if request.is_refused:
             self._refuse(request, respond, "waited")
         elif b"content-encoding" in headers and request.sent is None:
-            self._enqueue(request, respond, "compressed", TURN_WEIGHT // 16)  # it is weighed once it is inflated
+            self._enqueue(request, respond, "compressed", COMPRESSED_WEIGHT)
         elif len(request.body) > SMALL_BYTES or not (
             (self._is_calm and headers.get(b"x-amz-target") in FEW_CALLS) or request.method != b"POST"
         ):
@@ -115,7 +117,8 @@ class RequestQueue:
     # --- the fair queue ---
 
     def _enqueue(self, request: HttpRequest, respond: Respond, flow: object, weight: int) -> None:
-        size, since = len(request.body) + REQUEST_BYTES, self._clock.boottime() - request.waited
+        size = len(request.body) + len(request.sent or b"") + sum(map(len, request.headers.values())) + REQUEST_BYTES
+        since = self._clock.boottime() - request.waited
         if not self.fair.add((request, respond), flow, size, weight, since):
             self._refuse(request, respond, "full")
             return
@@ -128,8 +131,8 @@ class RequestQueue:
 
     def _turn(self) -> None:
         self._turn_is_due = False
-        began, has_started = self._clock.boottime(), False
-        for ticket, waited in self.fair.take(began, light_only=self._replies.is_full):
+        began, has_started, replies = self._clock.boottime(), False, self._replies
+        for ticket, waited in self.fair.take(began, replies_pile_up=replies.is_full, light_only=replies.is_overfull):
             self._begin(ticket, waited)
             has_started = True
             if self._clock.boottime() - began >= TURN_SECONDS:
@@ -146,7 +149,7 @@ class RequestQueue:
             self.fair.finish(ticket, None, ticket.since)
             self._refuse(request, respond, "gone")
         elif request.sent is None and b"content-encoding" in request.headers:
-            self.fair.finish(ticket, None, ticket.since)
+            request.release = partial(self._end_inflated, ticket, request.release)
             self._inflate(request, respond)
         else:
             self.waited_seconds += request.waited
@@ -155,10 +158,16 @@ class RequestQueue:
 
     def _inflate(self, request: HttpRequest, respond: Respond) -> None:
         if (error := inflate_request(request, self._body_max)) is None:
-            self.add(request, respond)
+            self._enqueue(request, respond, *flow_and_weight(request.headers.get(b"x-amz-target", b""), request.body))
         else:
             request.leave_intake()
             respond(error)
+
+    def _end_inflated(self, ticket: Ticket[_Queued], release: Callable[[], None] | None) -> None:
+        self.fair.finish(ticket, None, self._clock.boottime())
+        self._wake()
+        if release is not None:
+            release()
 
     def _finish(self, running: list[Ticket[_Queued]], respond: Respond, answer: HttpResponse) -> None:
         if running:  # `_start` responds a second time if the first failed

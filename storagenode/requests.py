@@ -16,7 +16,7 @@ from trizone.cluster.slow_log import SlowLog
 from trizone.cluster.tasks import Tasks
 from trizone.cluster.transport import Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.storagenode.serving.backlog import TURN_SECONDS, Backlog
+from trizone.storagenode.serving.backlog import Backlog
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.state.decisions import Result
 
@@ -64,7 +64,7 @@ class RouterConnection:
         self.owed = 0
         """Calls that were received and not answered. The dispatcher counts them in."""
         self.is_congested = False
-        self.backlog = Backlog(clock, tasks, load, lambda: self.is_congested)
+        self.backlog = Backlog(clock, tasks, load, lambda: self.is_congested, self.close)
         self._full: list[bytes] = []  # messages that wait for the stream
         self._parts: list[bytes] = []  # of the next one
         self._size = 0
@@ -108,7 +108,7 @@ class RouterConnection:
                 seconds = self._clock.boottime() - began
                 if batch.requests and batch.requests[0].request_id:  # only clients' requests have one
                     self._load.client_seconds += seconds
-                if (worked := worked + seconds) >= TURN_SECONDS:
+                if (worked := worked + seconds) >= self._load.turn_seconds:
                     worked = 0.0
                     await asyncio.sleep(0)  # `receive` does not yield while messages are buffered
                 if self.backlog.queues:

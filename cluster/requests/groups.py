@@ -46,11 +46,12 @@ class CallGroup(ABC, Generic[_Operation]):
     @abstractmethod
     def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Operation]) -> None: ...
 
-    def fill(self, sent: storage_pb2.Request, first_id: int) -> None:
-        """Write the group into a request. It has no deadline, which writes do not use."""
+    def fill(self, sent: storage_pb2.Request, first_id: int, now: float) -> None:
+        """Write the group into a request, with the earliest deadline: the calls that have time left are sent again."""
         operations: list[Any] = [each.call.operation for each in self.requests]
         self._fill_operation(sent, operations)
         sent.id = first_id
+        sent.deadline_ms = max(1, int((min([each.deadline for each in self.requests]) - now) * 1000))
         sent.count = len(self.requests)
         sent.partition = self.requests[0].partition.id
         sent.table = self.table.id

@@ -97,7 +97,7 @@ def message_of(
         getattr(sent, _FIELDS[type(operation)]).CopyFrom(operation)
     id_ = first_id + len(alone)
     for group in groups:
-        group.fill(add(), id_)
+        group.fill(add(), id_, now)
         id_ += len(group.requests)
     in_order = chain(alone, *[group.requests for group in groups])
     return Message(batch.SerializeToString(), dict(enumerate(in_order, first_id)))

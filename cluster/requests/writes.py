@@ -39,6 +39,7 @@ def single_requests(request: storage_pb2.Request) -> list[storage_pb2.Request]:
         single.id = request.id + index
         single.partition = request.partition
         single.table = request.table
+        single.deadline_ms = request.deadline_ms
         single.epoch = request.epoch
         single.schema_version = request.schema_version
         single.request_id = request_ids[index]

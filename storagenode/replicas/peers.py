@@ -109,6 +109,7 @@ class Peers:
         self._running: dict[int, asyncio.Task[None]] = {}
         self._incarnations: dict[int, int] = {}  # the newest known incarnation, by node
         self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
+        self._newest_beats: dict[int, int] = {}  # their sequence numbers, by node
         self._early_votes: dict[int, list[Message]] = {}
 
     # --- known nodes ---
@@ -258,8 +259,9 @@ class Peers:
 
     def _take_beat(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
         beats = self.follows.get(frame.from_node)
-        if beats is None:
-            return
+        if beats is None or frame.beat.sequence < self._newest_beats.get(frame.from_node, 0):
+            return  # a beat on the control lane may have overtaken this one
+        self._newest_beats[frame.from_node] = frame.beat.sequence
         beat = Beat(frame.beat.sequence, frame.beat.enrolled, frame.beat.commits)
         received = beats.receive(beat, self._clock.boottime(), self._follows)
         reply = self.frame(frame.from_node)

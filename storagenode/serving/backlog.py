@@ -8,6 +8,7 @@ while the stream's replies pile up. A node never refuses a write for overload: i
 from __future__ import annotations
 
 import asyncio
+import logging
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
@@ -20,13 +21,15 @@ from trizone.cluster.tasks import Tasks
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.read_pacing import ReadPace
 
-TURN_SECONDS: Final = 0.005
-"""How long requests may occupy the event loop before others get it. A step that has begun is finished."""
+OWN_BYTES: Final = 1 << 20
+"""A stream that has less than this waiting is read on even by a full node."""
 STEPS_PER_TURN: Final = 256
 LONG_READS_AT_ONCE: Final = 8
 """Each holds a page of up to 1 MB of items. The others wait with their first slice, or with nothing."""
 IDLE_SECONDS_MIN, IDLE_SECONDS_MAX = 0.001, 0.008
 """The pause doubles between these bounds while no queue can take a step."""
+
+_log = logging.getLogger(__name__)
 
 
 def _always() -> bool:
@@ -53,15 +56,27 @@ class Waiting:
 
 
 class Backlog:
-    """`is_congested()`: the stream's reader is behind, so that no further replies should be made."""
+    """`is_congested()`: the stream's reader is behind, so that no further replies should be made.
 
-    def __init__(self, clock: Clock, tasks: Tasks, load: ServingLoad, is_congested: Callable[[], bool]) -> None:
+    `end_stream()` is called if a step raises, as it would end a stream whose request had not waited.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        tasks: Tasks,
+        load: ServingLoad,
+        is_congested: Callable[[], bool],
+        end_stream: Callable[[], None],
+    ) -> None:
         self.queues: dict[Hashable, deque[Waiting]] = {}
         """In the order of their next turn. None is empty."""
         self._clock = clock
         self._tasks = tasks
         self._load = load
         self._is_congested = is_congested
+        self._end_stream = end_stream
+        self._bytes = 0
         self._long: dict[Hashable, None] = {}  # the queues of long reads; the first few run
         self._cancellable: dict[int, Waiting] = {}
         self._pace = ReadPace(clock.boottime())
@@ -77,6 +92,7 @@ class Backlog:
         else:
             queue.append(waiting)
         self._load.add(waiting.size)
+        self._bytes += waiting.size
         if is_long:
             self._long[key] = None
             self._long_reads += 1
@@ -102,23 +118,28 @@ class Backlog:
 
     async def room(self) -> None:
         """Wait until the stream may be read on."""
-        while self.queues and self._load.is_full:
+        while self._bytes >= OWN_BYTES and self._load.is_full:
             self._has_room.clear()
             await self._has_room.wait()
 
     async def _run(self) -> None:
         pause = 0.0
+        self._load.share_turn(+1)
         try:
             while self.queues:
                 await asyncio.sleep(pause)
                 pause = 0.0 if self._turn() else min(max(2 * pause, IDLE_SECONDS_MIN), IDLE_SECONDS_MAX)
                 self._has_room.set()
+        except Exception:
+            _log.exception("a request failed")
+            self._end_stream()
         finally:
             self._running = False
+            self._load.share_turn(-1)
 
     def _turn(self) -> bool:
         """Go round the queues until the time is up or none can take a step. Returns whether any did."""
-        end, steps = self._clock.boottime() + TURN_SECONDS, 0
+        end, steps = self._clock.boottime() + self._load.turn_seconds, 0
         while True:
             before = steps
             for key in list(self.queues):
@@ -155,6 +176,7 @@ class Backlog:
         queue = self.queues[key]
         waiting = queue.popleft()
         self._load.remove(waiting.size)
+        self._bytes -= waiting.size
         if self._cancellable.get(waiting.id) is waiting:
             del self._cancellable[waiting.id]
         if key in self._long:

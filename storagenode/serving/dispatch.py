@@ -15,7 +15,7 @@ from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
-from trizone.storagenode.serving.backlog import TURN_SECONDS, Waiting
+from trizone.storagenode.serving.backlog import Waiting
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import READS, ReadHandler
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, mismatch, refuse_again, refuse_damaged
@@ -26,8 +26,8 @@ from trizone.storagenode.storage.store import StoreBroken
 
 REQUEST_BYTES = 1 << 10
 """The memory that a waiting request takes besides its share of the message."""
-HELD_MAX = 20_000
-"""How many requests wait for a partition's seal. Routers send further ones again."""
+HELD_MAX, HELD_BYTES_MAX = 4_000, 8 << 10
+"""How many requests wait for a partition's seal, and the size of each. Routers send the others again."""
 
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)
@@ -71,7 +71,7 @@ class Dispatcher:
     def dispatch(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
         """Answer, start or queue the requests of a message of `size` bytes. Each partition proposes together."""
         find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
-        end = self._turn_ends = connection.received_at + TURN_SECONDS
+        end = self._turn_ends = connection.received_at + self._load.turn_seconds
         gathered: dict[HostedReplica, None] = {}
         requests, calls = _requests(batch), 0
         for request in requests:
@@ -102,7 +102,7 @@ class Dispatcher:
         self, request: storage_pb2.Request, responder: Responder, size: int, *, is_background: bool = False
     ) -> None:
         kind = request.WhichOneof("operation")
-        seconds = inf if kind in _SETTLING else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # groups have none
+        seconds = inf if kind in _SETTLING else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups have none
         step, give_up = partial(self._resume, request, responder), partial(responder.refuse, DEADLINE)
         until = responder.received_at + seconds
         stands_alone = not request.count and kind not in _SETTLING  # a group has the id of its first call
@@ -118,7 +118,7 @@ class Dispatcher:
         return hosted is None or self._writes.has_room(hosted)
 
     def _resume(self, request: storage_pb2.Request, responder: Responder) -> bool:
-        self._turn_ends = self._clock.boottime() + TURN_SECONDS
+        self._turn_ends = self._clock.boottime() + self._load.turn_seconds
         if (hosted := self._find(request.partition)) is None:
             self._refuse_missing(request, responder)
         elif self.handle(hosted, request, responder):
@@ -135,7 +135,7 @@ class Dispatcher:
         if reads:
             hosted.applying.flush()
         if hosted.held is not None:
-            if len(hosted.held) < HELD_MAX:
+            if len(hosted.held) < HELD_MAX and request.ByteSize() <= HELD_BYTES_MAX:
                 hosted.held.append(partial(refuse_again, hosted, request, responder))
             else:
                 refuse_again(hosted, request, responder)

@@ -7,6 +7,8 @@ from typing import Final
 from trizone.cluster.clock import Clock
 from trizone.cluster.pace import LoadDetector
 
+TURN_SECONDS: Final = 0.005
+"""How long requests may occupy the event loop before others get it. A step that has begun is finished."""
 BUSY_REQUESTS: Final = 500
 """Requests per second above which the node is busy; a few scans alone stay below it.
 
@@ -19,7 +21,7 @@ BACKGROUND_SHARE: Final = 0.1
 BACKGROUND_PAUSE_SECONDS_MAX: Final = 0.25
 """A step that was merely interrupted by another process must not hold up the next for long."""
 WAITING_BYTES_MAX: Final = 32 << 20
-"""Beyond this, the node reads on only from streams that have nothing waiting."""
+"""Beyond this, the node reads on only from streams that have little waiting."""
 
 
 class ServingLoad:
@@ -34,7 +36,15 @@ class ServingLoad:
         self.client_seconds = 0.0
         self.has_many_requests = LoadDetector(clock, lambda: self.requests, BUSY_REQUESTS)
         self._has_heavy_requests = LoadDetector(clock, lambda: self.client_seconds, BUSY_SHARE)
+        self.turn_seconds = TURN_SECONDS
+        """One stream's part of a turn."""
+        self._backlogs = 0
         self._background_at = 0.0
+
+    def share_turn(self, backlogs: int) -> None:
+        """So many more streams have requests waiting, or fewer."""
+        self._backlogs += backlogs
+        self.turn_seconds = TURN_SECONDS / max(1, self._backlogs)
 
     def is_busy(self) -> bool:
         """Whether background work should yield to clients."""

@@ -53,9 +53,13 @@ class WriteHandler:
         if self._bytes >= NODE_BYTES_MAX:
             self._writing = {each for each in self._writing if each.size}
             self._bytes = max(sum(each.size for each in self._writing), self._unflushed_bytes())
-        if self._bytes < NODE_BYTES_MAX:
-            return hosted.answers.size < PARTITION_BYTES_MAX
-        return not hosted.replica.may_write() or self._pressure.limits_writes  # a refusal need not wait
+        if self._bytes < NODE_BYTES_MAX and hosted.answers.size < PARTITION_BYTES_MAX:
+            return True
+        if (schema := hosted.partition.schema) is not None and schema.internal:
+            return True  # the ledger's rows commit and settle transactions
+        return (
+            not hosted.replica.may_write() or self._pressure.refusal(hosted, grows=True) is not None
+        )  # it is refused
 
     def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool | Separately:
         """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""

@@ -38,6 +38,10 @@ class FakeTransport:
         self.lingers = False
         self.aborted = False
         self.reading = True
+        self.unwritten = 0
+
+    def get_write_buffer_size(self) -> int:
+        return self.unwritten
 
     def write(self, data: bytes) -> None:
         assert not self.closed

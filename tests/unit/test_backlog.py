@@ -19,7 +19,7 @@ class Node:
     def __init__(self):
         self.steps, self.given_up, self.congested, self._worked = [], [], False, 0.0
         self.load = ServingLoad(self)
-        self.backlog = Backlog(self, Tasks(), self.load, lambda: self.congested)
+        self.backlog = Backlog(self, Tasks(), self.load, lambda: self.congested, lambda: self.backlog.close())
 
     def boottime(self):
         return asyncio.get_running_loop().time() + self._worked
@@ -106,10 +106,13 @@ async def test_requests_wait_while_their_replies_cannot_leave_or_their_partition
 
 
 @virtual
-async def test_a_full_node_reads_on_only_from_streams_with_nothing_waiting(node):
+async def test_a_full_node_reads_on_only_from_streams_with_little_waiting(node):
     node.congested = True
     node.add("table", 1, size=WAITING_BYTES_MAX)
-    await Backlog(node, Tasks(), node.load, bool).room()
+    other = Backlog(node, Tasks(), node.load, lambda: True, bool)
+    other.add("export", Waiting(1, bool, bool, inf, 1_000, may_be_cancelled=True))
+    await other.room()
+    other.close()
     reading = asyncio.create_task(node.backlog.room())
     await asyncio.sleep(1)
     assert not reading.done()
@@ -129,3 +132,21 @@ async def test_background_work_keeps_its_share_beside_clients_and_has_all_withou
         BACKGROUND_SHARE, rel=0.2
     )
     assert node.boottime() < 4_000 * STEP_S + 0.7
+
+
+@virtual
+async def test_a_request_that_raises_ends_its_stream_and_not_the_node(node):
+    node.backlog.add("table", Waiting(1, lambda: 1 / 0, bool, inf, 1, may_be_cancelled=True))
+    node.add("table", 2)
+    await node.drain()
+    assert (node.steps, node.backlog._tasks.error) == ([], None)
+
+
+@virtual
+async def test_many_streams_share_one_turn(node):
+    for stream in range(5):
+        node.backlog = Backlog(node, Tasks(), node.load, bool, bool)
+        node.add("table", stream, 100)
+    await asyncio.sleep(0)
+    await asyncio.sleep(0)
+    assert 5 <= len(node.steps) <= 10

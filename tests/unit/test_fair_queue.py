@@ -27,7 +27,7 @@ def test_a_thousand_heavy_flows_take_turns_within_the_pool_and_a_light_one_passe
         for _ in range(3):
             assert queue.add(table, table, 100, MIB, 0.0)
     running = take_all(queue)
-    assert len(running) == HEAVY_POOL // MIB
+    assert len(running) == 1.5 * HEAVY_POOL // MIB
     queue.add("light", "light", 100, WEIGHT_MIN, 0.0)
     assert [ticket.request for ticket in take_all(queue)] == ["light"]
     served = Counter()
@@ -51,7 +51,7 @@ def test_every_request_leaves_once_and_the_bounds_hold(seed):
             left.append((ticket := running.pop(dice.randrange(len(running)))).request)
             queue.finish(ticket, dice.choice((None, 10, MIB)), now)
         assert queue.waiting_bytes <= WAITING_BYTES_MAX + 16 * MIB
-        assert sum(each.size for each in running if each.size >= MIB) <= HEAVY_POOL + 16 * MIB
+        assert sum(each.size for each in running if each.size >= MIB) <= 1.5 * HEAVY_POOL + 16 * MIB
     while running:
         left.append((ticket := running.pop()).request)
         queue.finish(ticket, 0, 0.0)
@@ -72,6 +72,17 @@ def test_a_flow_gets_more_room_when_requests_are_stuck_but_not_when_all_are_slow
         queue.sweep(now, 20)
         running += take_all(queue, now)
     assert len(running) == 8 + more
+
+
+def test_stuck_tables_do_not_stop_the_heavy_requests_of_another():
+    queue = FairQueue()
+    for number in range(200):
+        queue.add("stuck", number % 5, 1, MIB, 0.0)
+    for now in range(5):
+        take_all(queue, now)
+        queue.sweep(now, 20)
+    queue.add("other", "other", 1, MIB, 5.0)
+    assert [ticket.request for ticket in take_all(queue, 5.0)] == ["other"]
 
 
 def test_idle_flows_are_forgotten():

@@ -26,7 +26,7 @@ def connect(client, data=b""):
 
 
 def test_large_bodies_are_read_in_turn_and_smaller_ones_pass():
-    client = Client(hold=True, bodies_max=16 * MIB)
+    client = Client(hold=True, bodies_max=8 * MIB)
     (first, first_socket), (second, second_socket) = connect(client, LARGE[:FIRST]), connect(client, LARGE[:FIRST])
     assert (first_socket.reading, second_socket.reading) == (True, False)
     assert len(first.get_buffer(-1)) > len(client.connection.get_buffer(-1)) == FIRST
@@ -43,7 +43,7 @@ def test_large_bodies_are_read_in_turn_and_smaller_ones_pass():
 
 @pytest.mark.parametrize("trouble", ["stalls", "leaves"])
 def test_a_client_that_does_not_send_its_body_loses_its_room(trouble):
-    client = Client(bodies_max=16 * MIB)
+    client = Client(bodies_max=8 * MIB)
     (first, _), (_, waiting) = connect(client, LARGE[:FIRST]), connect(client, LARGE[:FIRST])
     if trouble == "leaves":
         first.connection_lost(None)
@@ -53,7 +53,7 @@ def test_a_client_that_does_not_send_its_body_loses_its_room(trouble):
 
 
 def test_a_body_that_has_waited_too_long_is_discarded_and_the_connection_stays():
-    client = Client(bodies_max=16 * MIB, wait_seconds=1)
+    client = Client(bodies_max=8 * MIB, wait_seconds=1)
     connect(client, LARGE[:FIRST])
     before = client.server.intake.arriving
     client.send(LARGE[:FIRST])
@@ -67,7 +67,7 @@ def test_a_body_that_has_waited_too_long_is_discarded_and_the_connection_stays()
 
 
 def test_the_wait_does_not_count_as_the_clients_slowness():
-    client = Client(bodies_max=16 * MIB, request_seconds=1)
+    client = Client(bodies_max=8 * MIB, request_seconds=1)
     connect(client, LARGE[:FIRST])
     client.send(LARGE[:FIRST])
     client.pass_time(2)
@@ -86,7 +86,7 @@ def test_past_the_bound_a_body_is_refused_at_once():
 
 
 def test_a_large_chunked_body_waits_too():
-    client = Client(bodies_max=16 * MIB)
+    client = Client(bodies_max=8 * MIB)
     connect(client, LARGE[:FIRST])
     client.send(b"POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n20000\r\n" + bytes(0x20000))
     assert not client.transport.reading
@@ -109,6 +109,15 @@ def test_slow_readers_are_disconnected_oldest_first_and_only_for_room():
     assert [each.aborted for each in (*sockets, last_socket)] == [True, False, False]
     last.resume_writing()
     assert client.server.replies.size == MIB
+
+
+def test_a_client_that_keeps_reading_is_not_disconnected():
+    client = Client(hold=True, replies=UnsentReplies(MIB))
+    (_, reading), (_, stalled) = slow_reader(client, MIB), slow_reader(client, 2 * MIB)
+    for left in range(10, 0, -1):
+        reading.unwritten = left
+        client.pass_time(1)
+    assert (reading.aborted, stalled.aborted) == (False, True)
 
 
 def test_replies_never_take_more_than_their_hard_bound():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gzip
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -164,9 +165,9 @@ async def test_requests_stuck_on_one_partition_do_not_hold_up_the_table(router):
 
 @virtual
 async def test_heavy_requests_wait_while_clients_do_not_read_their_replies(router):
-    router.replies.hold(reader := object(), 2 * MIB, 0)
-    await router.send(scan := request("Scan"), get := request())
-    assert (router.runs(scan), router.runs(get)) == (False, True)
+    router.replies.hold(reader := Mock(unwritten_bytes=int), 2 * MIB, 0)
+    await router.send(first := request("Scan"), scan := request("Scan"), get := request())
+    assert (router.runs(first), router.runs(scan), router.runs(get)) == (True, False, True)
     router.replies.hold(reader, 0, 0)
     await asyncio.sleep(0.2)
     assert router.runs(scan)
@@ -181,3 +182,16 @@ async def test_a_compressed_request_weighs_what_it_inflates_to(router):
     await router.send(*packed)
     assert [each.body == plain for each, _ in router.running] == [True]
     assert [answer.status for answer in router.answers] == [500]
+
+
+@virtual
+async def test_a_burst_of_compressed_requests_waits_compressed(router):
+    packed = gzip.compress(request("PutItem", padding=2 * MIB).body, 1)
+    burst = [request("PutItem", content_encoding=b"gzip") for _ in range(40)]
+    for each in burst:
+        each.body = packed
+    await router.send(*burst)
+    assert sum(each.sent is not None for each in burst) <= 12
+    while router.running:
+        await router.finish(len(router.running))
+    assert [answer.status for answer in router.answers] == [200] * 40

@@ -153,7 +153,14 @@ def test_a_damaged_item_fails_only_the_prepare_that_names_it(monkeypatch):
     group, router = together(FIRST, SECOND), Mock(received_at=0.0, is_congested=False, owed=0, backlog=Mock(queues={}))
     group.id, group.schema_version, group.request_id = 7, TABLE.schema_version, "first second"
     dispatcher = Dispatcher(
-        lambda _: hosted, None, None, writes, Mock(short=False), None, Mock(boottime=lambda: 0.0), Mock(requests=0)
+        lambda _: hosted,
+        None,
+        None,
+        writes,
+        Mock(short=False),
+        None,
+        Mock(boottime=lambda: 0.0),
+        Mock(requests=0, turn_seconds=1),
     )
     dispatcher.dispatch(storage_pb2.RequestBatch(requests=[group]), 100, router)
     leader.apply()
