@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import codecs
 import logging
 import os
@@ -13,29 +12,12 @@ from trizone.cluster.settings import SettingsError
 
 HANDSHAKE_SECONDS = 10.0
 """The timeout of a client's TLS handshake."""
-BUFFERED_BYTES = 128 << 10
-"""About what a TLS transport has read ahead when its protocol pauses."""
-PART_BYTES = 64 << 10
 
 _log = logging.getLogger(__name__)
 
 
 class TlsError(SettingsError):
     """Files that cannot be used; the text is one plain sentence."""
-
-
-def limit_buffers(transport: asyncio.Transport) -> None:
-    """Make a TLS transport pass back-pressure on early. By default it buffers 256 KB inward and 512 KB outward."""
-    transport.set_read_buffer_limits(PART_BYTES // 2)  # type: ignore[attr-defined]
-    transport.set_write_buffer_limits(PART_BYTES)
-
-
-def write_in_parts(transport: asyncio.Transport, head: bytes, body: bytes) -> None:
-    """A TLS transport hands one write to its socket whole, and would never report that the client does not read it."""
-    transport.write(head)
-    view = memoryview(body)
-    for at in range(0, len(body), PART_BYTES):
-        transport.write(view[at : at + PART_BYTES])
 
 
 class HttpsContext:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from trizone.cluster.https import HANDSHAKE_SECONDS, HttpsContext
+from trizone.cluster.tls_transport import RECEIVE_BYTES
 
 BACKLOG = 4_096
 """Linux's default limit (net.core.somaxconn). A client that finds the queue full retries only after a second."""
@@ -95,6 +96,8 @@ class Listener:
         self._pause: asyncio.TimerHandle | None = None
         with contextlib.suppress(OSError):  # only Linux accepts it on a listening socket
             bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES_MAX)
+        if https is not None:
+            bound.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
         bound.listen(BACKLOG)
         self._watch()
 

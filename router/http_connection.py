@@ -14,7 +14,7 @@ from typing import Protocol, cast
 import httptools
 
 from trizone.cluster.clock import Clock
-from trizone.cluster.https import BUFFERED_BYTES, limit_buffers, write_in_parts
+from trizone.cluster.tls_transport import READ_AHEAD_BYTES, PacedTlsTransport
 from trizone.dynamo.errors import internal, overloaded
 from trizone.router.cross_origin import CrossOrigin
 from trizone.router.http_bodies import encode, refusal, too_large
@@ -146,13 +146,11 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Set up a new connection."""
-        self._transport = cast(
-            asyncio.Transport, transport
-        )  # uvloop's transports have the interface but are not subclasses
+        self._transport = cast(asyncio.Transport, transport)  # uvloop's transports are not subclasses
         self._address, client = client_of(transport.get_extra_info("peername"))
         self._secure = transport.get_extra_info("sslcontext") is not None
         if self._secure:
-            limit_buffers(self._transport)
+            self._transport = cast(asyncio.Transport, PacedTlsTransport(self._transport))
         self.server.opened(self)
         if self.server.limits.opened(client):
             self._client = client
@@ -195,8 +193,11 @@ class HttpConnection(asyncio.BufferedProtocol):
         """The client reads its responses again."""
         self._writable = True
         self._since = self.server.now
-        self._unwritten = 0
-        self._count_unsent()
+        if isinstance(self._transport, PacedTlsTransport):
+            self._transport.feed()  # which may pause writing again
+        if self._writable:
+            self._unwritten = 0
+            self._count_unsent()
         self._regulate()
 
     def get_buffer(self, sizehint: int) -> memoryview:  # noqa: ARG002
@@ -334,8 +335,6 @@ class HttpConnection(asyncio.BufferedProtocol):
             head, body = encode(answer, exchange.headers, self.server.preamble, lines + exchange.sharing)
             if len(body) < COPIED_BYTES_MAX:
                 transport.write(head + body)
-            elif self._secure:
-                write_in_parts(transport, head, body)
             else:
                 transport.writelines((head, body))
             self._since = self.server.now
@@ -409,7 +408,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         if size > self.server.body_max and self._room is None and b"content-length" in self._headers:
             self._stop_after(too_large())
             return
-        held = self._body_size + (BUFFERED_BYTES if self._secure and size > SMALL_BODY_BYTES else 0)
+        held = self._body_size + (READ_AHEAD_BYTES if self._secure and size > SMALL_BODY_BYTES else 0)
         intake.arriving += held - self._counted
         self._counted = held
         if asks := self._room is None and size > SMALL_BODY_BYTES:

@@ -57,9 +57,8 @@ class WriteHandler:
             return True
         if (schema := hosted.partition.schema) is not None and schema.internal:
             return True  # the ledger's rows commit and settle transactions
-        return (
-            not hosted.replica.may_write() or self._pressure.refusal(hosted, grows=True) is not None
-        )  # it is refused
+        # A refusal need not wait.
+        return not hosted.replica.may_write() or self._pressure.refusal(hosted, grows=True) is not None
 
     def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool | Separately:
         """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""

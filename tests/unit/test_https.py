@@ -62,7 +62,9 @@ async def front(files: TlsFiles) -> AsyncIterator[_Front]:
     https = HttpsContext(files.certificate, files.key)
     http = HttpServer(_echo, SystemClock(), headers_max=HEADERS_MAX)
     server = Listener(await bind("127.0.0.1:0"), http, https)
-    yield _Front(https, server, files.authorities)
+    front = _Front(https, server, files.authorities)
+    front.http = http
+    yield front
     server.close()
     await http.close(1)
 
@@ -167,3 +169,20 @@ async def test_an_rsa_certificate_replaces_an_ec_certificate(front: _Front, file
         _, writer = await asyncio.open_connection("127.0.0.1", front.port, ssl=client)
         assert writer.get_extra_info("ssl_object").getpeercert(binary_form=True) == expected
         writer.close()
+
+
+@pytest.mark.parametrize("then", [b"keep-alive", b"close"])
+async def test_a_large_reply_counts_as_unsent_until_the_client_reads_it(front: _Front, then: bytes) -> None:
+    body = bytes(range(256)) * 60_000
+    reader, writer = await front.open()
+    writer.transport.pause_reading()
+    writer.write(b"POST / HTTP/1.1\r\nConnection: %b\r\nContent-Length: %d\r\n\r\n%b" % (then, len(body), body))
+    replies = front.http.replies
+    async with asyncio.timeout(20):
+        while not replies.size:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        writer.transport.resume_reading()
+        assert await _answer(reader) == (200, body)
+        writer.close()
+        while replies.size:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)

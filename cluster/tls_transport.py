@@ -1,0 +1,71 @@
+"""Gives a TLS transport the back-pressure of a plain one.
+
+The event loop's TLS transports hand all that was written to their socket's buffer as soon as that has any room, and
+then report nothing as unsent. A client that reads slowly would hold memory that no bound sees.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Iterable
+from typing import Any, Final
+
+PART_BYTES: Final = 64 << 10
+RECEIVE_BYTES: Final = 64 << 10
+"""The socket's receive buffer, which Linux doubles. TLS reads all that is there, also while its protocol has paused."""
+READ_AHEAD_BYTES: Final = 2 * RECEIVE_BYTES
+
+
+class PacedTlsTransport:
+    """Keeps what is written until the transport wants more. Its protocol must call `feed` from `resume_writing`."""
+
+    def __init__(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+        self._parts: deque[memoryview] = deque()
+        self._size = 0
+        self._closing = False
+        transport.set_read_buffer_limits(RECEIVE_BYTES // 2)  # type: ignore[attr-defined]
+        transport.set_write_buffer_limits(PART_BYTES)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._transport, name)
+
+    def write(self, data: bytes) -> None:
+        """Send `data` after what was written before."""
+        if self._parts or len(data) > PART_BYTES:
+            self.writelines((data,))
+        else:
+            self._transport.write(data)
+
+    def writelines(self, parts: Iterable[bytes]) -> None:
+        """Send each of them."""
+        for part in parts:
+            self._parts.append(memoryview(part))
+            self._size += len(part)
+        self.feed()
+
+    def feed(self) -> None:
+        """Pass data on until the transport pauses its protocol."""
+        parts, transport = self._parts, self._transport
+        while parts and not transport.is_closing() and transport.get_write_buffer_size() < PART_BYTES:
+            part = parts.popleft()
+            if len(part) > PART_BYTES:
+                parts.appendleft(part[PART_BYTES:])
+            self._size -= min(len(part), PART_BYTES)
+            transport.write(part[:PART_BYTES])
+        if self._closing and not parts:
+            transport.close()
+
+    def get_write_buffer_size(self) -> int:
+        """The bytes that have not left."""
+        return self._size + self._transport.get_write_buffer_size()
+
+    def close(self) -> None:
+        """Close once all is sent."""
+        self._closing = True
+        self.feed()
+
+    def is_closing(self) -> bool:
+        """Whether it is closed, or will be."""
+        return self._closing or self._transport.is_closing()
