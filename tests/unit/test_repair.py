@@ -44,7 +44,7 @@ class Node:
     def _step(self, number: int) -> None:
         self.hosted.dropped = self.hosted.dropped or number == self._at
 
-    def start(self, work: Coroutine[Any, Any, None]) -> None:
+    def essential(self, work: Coroutine[Any, Any, None]) -> None:
         """Keep it."""
         self._work.append(work)
 
