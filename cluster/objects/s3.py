@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
+import re
 from collections.abc import AsyncIterator, Iterable, Iterator
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from obstore import exceptions
 from obstore.store import S3Store
 
+from trizone.cluster.objects.s3_listing import S3Key, list_page
 from trizone.cluster.objects.store import (
     AccessDeniedError,
     NoSuchBucketError,
@@ -20,6 +24,7 @@ from trizone.cluster.objects.store import (
     StoreUnavailableError,
     checked_key,
     folder_of,
+    is_valid_key,
 )
 from trizone.cluster.settings import Settings
 
@@ -33,6 +38,7 @@ _AMBIENT_SOURCES = (
     ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
 )
 """The variables of each source that obstore tries before the instance metadata service (object_store, builder.rs)."""
+_CHECKSUM_WANTED = re.compile(r"<Message>[^<]*(content-md5|checksum)", re.IGNORECASE)
 
 
 class S3ObjectStore:
@@ -48,18 +54,21 @@ class S3ObjectStore:
             options |= {"server_side_encryption": "aws:kms"} | ({"sse_kms_key_id": kms_key} if kms_key else {})
         # obstore also reads AWS_… variables, and prefers the second of these options to the first.
         options["endpoint"] = options["aws_endpoint_url_s3"] = settings.s3_endpoint.rstrip("/")
+        self._open = partial(
+            S3Store,
+            bucket,
+            prefix=prefix or None,
+            region=settings.s3_region,
+            virtual_hosted_style_request=False,
+            disable_bulk_delete=True,  # DeleteObjects reports a denial inside a 200
+            client_options={"allow_http": settings.s3_endpoint.startswith("http:"), "timeout": "120s"},
+            retry_config={"max_retries": 2, "retry_timeout": timedelta(seconds=10)},
+            **options,
+        )
         with _translated():
-            self._opened = S3Store(
-                bucket,
-                prefix=prefix or None,
-                region=settings.s3_region,
-                virtual_hosted_style_request=False,
-                checksum_algorithm="SHA256",  # a bucket with Object Lock refuses a put without a checksum
-                disable_bulk_delete=True,  # DeleteObjects reports a denial inside a 200
-                client_options={"allow_http": settings.s3_endpoint.startswith("http:"), "timeout": "120s"},
-                retry_config={"max_retries": 2, "retry_timeout": timedelta(seconds=10)},
-                **options,
-            )
+            self._opened = self._open()
+        self._sends_checksums = False
+        self._settings, self._bucket, self._root = settings, bucket, f"{prefix}/" if prefix else ""
 
     @property
     def _store(self) -> S3Store:
@@ -68,9 +77,20 @@ class S3ObjectStore:
         return self._opened
 
     async def put(self, key: str, data: bytes) -> str:
-        """One PutObject: an interrupted multipart upload would leave its parts behind."""
+        """One PutObject: an interrupted multipart upload would leave its parts behind.
+
+        Some servers refuse checksums, and a bucket with Object Lock demands them. So they begin at such a refusal.
+        """
+        had_checksum = self._sends_checksums
         with _translated():
-            result = await self._store.put_async(checked_key(key), data, use_multipart=False)
+            try:
+                result = await self._store.put_async(checked_key(key), data, use_multipart=False)
+            except exceptions.BaseError as error:
+                if had_checksum or not _CHECKSUM_WANTED.search(str(error)):
+                    raise
+                with_checksums = self._opened if self._sends_checksums else self._open(checksum_algorithm="SHA256")
+                result = await with_checksums.put_async(key, data, use_multipart=False)
+                self._opened, self._sends_checksums = with_checksums, True
         return (result["e_tag"] or "").strip('"')
 
     async def get(self, key: str, start: int = 0, end: int | None = None) -> bytes:
@@ -86,17 +106,21 @@ class S3ObjectStore:
     async def list(self, prefix: str = "") -> AsyncIterator[ObjectInfo]:
         """The matching objects. obstore lists by whole segments, so the rest of the prefix is a filter.
 
-        One key with an empty segment fails a listing. Then only the subfolders that match are entered.
+        One key with an empty segment fails a listing. Then only the subfolders that match are entered. If that fails
+        too, the server is asked for the full prefix.
         """
         folder, listed = folder_of(prefix), set()
-        try:
-            async for each in self._under(folder, prefix):
-                listed.add(each.key)
-                yield each
-        except _OddKeyError:
-            async for each in self._by_subfolder(folder, prefix):
-                if each.key not in listed:
-                    yield each
+        for way in (self._under, self._by_subfolder, self._by_full_prefix):
+            try:
+                async for each in way(folder, prefix):
+                    if each.key not in listed:
+                        listed.add(each.key)
+                        yield each
+            except _OddKeyError:
+                if way == self._by_full_prefix or (way == self._by_subfolder and _known_key(self._settings) is None):
+                    raise
+            else:
+                return
 
     async def _under(self, folder: str, prefix: str) -> AsyncIterator[ObjectInfo]:
         with _translated():
@@ -113,6 +137,21 @@ class S3ObjectStore:
             if name.startswith(prefix):
                 async for each in self._under(name, prefix):
                     yield each
+
+    async def _by_full_prefix(self, _: str, prefix: str) -> AsyncIterator[ObjectInfo]:
+        key, token = _known_key(self._settings), ""
+        assert key is not None
+        ask = partial(list_page, self._settings, key, self._bucket, self._root + prefix)
+        while True:
+            with _translated():
+                page, token = await asyncio.to_thread(ask, token)
+            for each in page:
+                name = each.key.removeprefix(self._root).removesuffix("" if each.size else "/")  # a folder's marker
+                if not is_valid_key(name):
+                    raise _OddKeyError(f"A key cannot be listed; rename it, or choose a longer prefix: {name!r}")
+                yield each._replace(key=name)
+            if not token:
+                return
 
     async def delete(self, key: str) -> None:
         """Delete the object if it exists."""
@@ -139,6 +178,14 @@ def _credentials(settings: Settings) -> dict[str, Any]:
         "credential_provider": lambda: {**key, "token": None, "expires_at": None},
         "skip_signature": not settings.s3_access_key_id,
     }
+
+
+def _known_key(settings: Settings) -> S3Key | None:
+    """The key in use, unless obstore fetches it from a service."""
+    if not settings.s3_ambient_credentials:
+        return S3Key(settings.s3_access_key_id, settings.s3_secret_access_key)
+    key = S3Key(*(os.environ.get(name, "") for name in (*_AMBIENT_SOURCES[0], "AWS_SESSION_TOKEN")))
+    return key if key.id and key.secret else None
 
 
 def _ambient_problem() -> str:

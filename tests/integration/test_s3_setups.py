@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections import defaultdict
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 
 from tests.integration.test_transfers import ended, lines, new_table, start_import
 from trizone import Cluster
@@ -20,6 +24,7 @@ from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
 BUCKETS: dict[str, dict[str, bytes]] = defaultdict(dict)
+REFUSED: list[str] = []
 FORBIDDEN = {"write-only": ("GET", "DELETE"), "no-delete": ("DELETE",)}
 
 
@@ -38,13 +43,29 @@ class S3(BaseHTTPRequestHandler):
             objects.pop(key, None)
             return 204, b""
         if self.command == "PUT":
-            if name == "object-lock" and "x-amz-checksum-sha256" not in self.headers:
-                return 400, b"<Error><Code>InvalidRequest</Code></Error>"
+            has_checksum = "x-amz-checksum-sha256" in self.headers
+            if has_checksum != (name == "object-lock"):
+                REFUSED.append(key)
+                problem = b"Unsupported header" if has_checksum else b"Content-MD5 OR x-amz-checksum- is required"
+                return 400, b"<Error><Code>InvalidRequest</Code><Message>%b</Message></Error>" % problem
             objects[key] = body
             return 200, b""
+        if not key and name == "no-delimiter":
+            query = dict(parse_qsl(url.query))
+            if query.get("prefix", "/")[-1] != "/" and not self.is_signed():
+                return 403, b""
+            return 200, single_entry_page(objects, query.get("prefix", ""), query.get("continuation-token", ""))
         if not key:
             return 200, listing(objects, **dict(parse_qsl(url.query))).encode()
         return (206 if "range" in self.headers else 200, objects[key]) if key in objects else (404, b"")
+
+    def is_signed(self) -> bool:
+        headers = {name: self.headers[name] for name in ("host", "x-amz-content-sha256", "x-amz-date")}
+        request = AWSRequest("GET", f"http://{headers['host']}{self.path}", headers)
+        request.context["timestamp"] = headers["x-amz-date"]
+        auth = S3SigV4Auth(Credentials("any", "any"), "s3", "us-east-1")
+        signature = auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
+        return self.headers["authorization"].endswith(f"Signature={signature}")
 
     def respond(self) -> None:
         code, body = self.answer()
@@ -57,6 +78,13 @@ class S3(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     do_GET = do_PUT = do_DELETE = respond  # noqa: N815
+
+
+def single_entry_page(objects: dict[str, bytes], prefix: str, after: str) -> bytes:
+    keys = sorted(key for key in objects if key.startswith(prefix) and key > after)
+    more = f"<NextContinuationToken>{keys[0]}</NextContinuationToken>" if keys[1:] else ""
+    page = listing({key: objects[key] for key in keys[:1]})
+    return page.replace(">", f' xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{more}', 1).encode()
 
 
 def listing(objects: dict[str, bytes], prefix: str = "", delimiter: str = "", **_: str) -> str:
@@ -99,12 +127,21 @@ def test_a_bucket_in_another_region_fails_at_once(client, bucket):
         assert "s3_region" in ended(client, started)["FailureMessage"]
 
 
-def test_a_key_with_an_empty_segment_fails_only_the_imports_that_match_it(client):
-    keys = ("logs//today.txt", "orders.json", "orders/2026/a.json", "other.json")
-    BUCKETS["odd-key"] = {key: lines([number]).encode() for number, key in enumerate(keys)}
-    assert ended(client, start_import(client, "odd-key", "orders"))["ImportedItemCount"] == 2
+async def test_checksums_begin_when_the_bucket_asks_for_them(settings):
+    store = ConfiguredStorage(Settings(cluster_id="c", **settings)).bucket("object-lock")
+    await asyncio.gather(store.put("first", b"1"), store.put("second", b"2"))
+    await store.put("later", b"3")
+    assert [BUCKETS["object-lock"][key] for key in ("first", "second", "later")] == [b"1", b"2", b"3"]
+    assert ("first" in REFUSED, "later" in REFUSED) == (True, False)
+
+
+@pytest.mark.parametrize("bucket", ["odd-key", "no-delimiter"])
+def test_a_key_with_an_empty_segment_fails_only_the_imports_that_match_it(client, bucket):
+    keys = ("logs//today.txt", "orders 2+é.json", "orders.json", "orders/2026/a.json", "other.json")
+    BUCKETS[bucket] = {key: lines([number]).encode() for number, key in enumerate(keys)}
+    assert ended(client, start_import(client, bucket, "orders"))["ImportedItemCount"] == 3
     for prefix in ("", "lo", "logs/"):
-        assert "logs//" in ended(client, start_import(client, "odd-key", prefix))["FailureMessage"]
+        assert "logs//" in ended(client, start_import(client, bucket, prefix))["FailureMessage"]
 
 
 @pytest.mark.parametrize(("bucket", "resumed_at"), [("plain", b"2"), ("write-only", b"")])
