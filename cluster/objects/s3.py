@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
 import re
 from collections.abc import AsyncIterator, Iterable, Iterator
@@ -39,6 +40,8 @@ _AMBIENT_SOURCES = (
 )
 """The variables of each source that obstore tries before the instance metadata service (object_store, builder.rs)."""
 _CHECKSUM_WANTED = re.compile(r"<Message>[^<]*(content-md5|checksum)", re.IGNORECASE)
+
+_log = logging.getLogger(__name__)
 
 
 class S3ObjectStore:
@@ -192,10 +195,10 @@ def _ambient_problem() -> str:
     """Why obstore must not fall back to the instance's role. It knows neither of these two variables."""
     if any(all(map(os.environ.get, names)) for names in _AMBIENT_SOURCES):
         return ""
-    if os.environ.get("AWS_PROFILE"):
-        return "s3_ambient_credentials does not read AWS_PROFILE; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":
         return "s3_ambient_credentials finds no credentials in the environment, and AWS_EC2_METADATA_DISABLED is true"
+    if os.environ.get("AWS_PROFILE"):
+        _log.warning("s3_ambient_credentials does not read AWS_PROFILE, and uses the instance's role")
     return ""
 
 

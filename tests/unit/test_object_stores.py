@@ -96,16 +96,15 @@ async def test_the_configured_key_is_used_whatever_the_environment_has(server, m
     assert "ambient" not in str(headers)
 
 
-@pytest.mark.parametrize(("name", "value"), [("AWS_EC2_METADATA_DISABLED", "True"), ("AWS_PROFILE", "work")])
-async def test_the_environment_can_rule_out_the_metadata_service(server, monkeypatch, name, value):
-    monkeypatch.setenv(name, value)
+async def test_the_environment_can_rule_out_the_metadata_service(server, monkeypatch):
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "True")
     storage = ConfiguredStorage(Settings(cluster_id="c", s3_endpoint=server.url, s3_ambient_credentials=True))
     for call in (
         storage.bucket("b").get("key"),
         storage.bucket("b").put("key", b""),
         anext(storage.bucket("b").list()),
     ):
-        with pytest.raises(AccessDeniedError, match=name):
+        with pytest.raises(AccessDeniedError, match="AWS_EC2_METADATA_DISABLED"):
             await call
     assert server.requests == []
     for variable in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
@@ -116,6 +115,12 @@ async def test_the_environment_can_rule_out_the_metadata_service(server, monkeyp
 
 async def test_the_operator_can_ask_for_the_metadata_service(server):
     assert (await requests_with(server, s3_ambient_credentials=True))[0][0].startswith("/metadata/")
+
+
+async def test_a_profile_gets_a_warning_and_leaves_the_role_in_use(server, monkeypatch, caplog):
+    monkeypatch.setenv("AWS_PROFILE", "work")
+    assert (await requests_with(server, s3_ambient_credentials=True))[0][0].startswith("/metadata/")
+    assert "does not read AWS_PROFILE" in caplog.text
 
 
 def test_users_cannot_name_the_bucket_of_the_archive(server):
