@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import io
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
@@ -23,9 +23,9 @@ _SYMBOL_BYTES_MAX: Final = 64 << 20
 """Of all symbols that are in use at once, with `_SYMBOL_BYTES` for each."""
 _SYMBOL_BYTES: Final = 64
 _STEP_BYTES: Final = 8 << 10
-_TABLE: Final = "$ion_symbol_table"
+TABLE: Final = "$ion_symbol_table"
 _SYSTEM_SYMBOLS: Final = (
-    *(None, "$ion", "$ion_1_0", _TABLE, "name", "version", "imports", "symbols", "max_id", "$ion_shared_symbol_table"),
+    *(None, "$ion", "$ion_1_0", TABLE, "name", "version", "imports", "symbols", "max_id", "$ion_shared_symbol_table"),
 )
 (_PAD, _BOOL, _POSITIVE, _NEGATIVE, _FLOAT, _DECIMAL, _TIME, _SYMBOL) = range(8)
 (_STRING, _CLOB, _BLOB, _LIST, _SEXP, _STRUCT, _ANNOTATED) = range(8, 15)
@@ -46,6 +46,37 @@ class _Foreign:
 
     def __repr__(self) -> str:
         return self._name
+
+
+NO_TEXT: Final = _Foreign("a symbol without text")
+
+
+class SymbolTable:
+    """The symbols in use, of text or binary Ion."""
+
+    def __init__(self) -> None:
+        self._symbols: list[str | None] = list(_SYSTEM_SYMBOLS)
+        self._bytes = 0
+
+    def take(self, table: Mapping[str | None, Any]) -> None:
+        """Replace or extend the symbols. Raises ValueError and FileError."""
+        imports, symbols = table.get("imports"), table.get("symbols")
+        for each in imports if isinstance(imports, list) else ():
+            if isinstance(each, Mapping) and each.get("name", "$ion") != "$ion":
+                raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
+        if imports != TABLE:
+            self._symbols, self._bytes = list(_SYSTEM_SYMBOLS), 0
+        added = [each if isinstance(each, str) else None for each in symbols] if isinstance(symbols, list) else []
+        self._symbols += added
+        self._bytes += sum(_SYMBOL_BYTES + len(each or "") for each in added)
+        if self._bytes > _SYMBOL_BYTES_MAX:
+            raise FileError("The symbol table is larger than 64 MB")
+
+    def text(self, number: int) -> str | None:
+        """Raises ValueError."""
+        if number >= len(self._symbols):
+            raise ValueError(f"the symbol {number} is not defined")
+        return self._symbols[number]
 
 
 def binary_values(content: io.BufferedReader, values_max: int) -> Iterator[Any]:
@@ -100,14 +131,14 @@ def _unsigned(data: bytes, at: int) -> tuple[int, int]:
 class _BinaryParser:
     def __init__(self, values_max: int) -> None:
         self._values_max = values_max
-        self._symbols: list[str | None] = list(_SYSTEM_SYMBOLS)
+        self._symbols = SymbolTable()
         self._data = b""
-        self._left = self._symbol_bytes = 0
+        self._left = 0
 
     def parse(self, data: bytes) -> Iterator[Any]:
         """Pauses, and then the value."""
         if data == VERSION_MARKER:
-            self._take_table({})
+            self._symbols.take({})
             yield NO_VALUE
             return
         self._data, self._left = data, self._values_max
@@ -115,23 +146,10 @@ class _BinaryParser:
         yield from self._fill(top)
         value: Any = top[0] if top else NO_VALUE
         names, kind, *_ = self._head(0, len(data))
-        if kind == _STRUCT and names[:1] == (_TABLE,):
-            self._take_table(value or {})
+        if kind == _STRUCT and names[:1] == (TABLE,):
+            self._symbols.take(value or {})
             value = NO_VALUE
         yield NO_VALUE if kind == _SYMBOL and value == "$ion_1_0" else value
-
-    def _take_table(self, table: dict[str | None, Any]) -> None:
-        imports, symbols = table.get("imports"), table.get("symbols")
-        for each in imports if isinstance(imports, list) else ():
-            if isinstance(each, dict) and each.get("name", "$ion") != "$ion":
-                raise ValueError(f"The shared symbol table {each['name']!r} is unknown")
-        if imports != _TABLE:
-            self._symbols, self._symbol_bytes = list(_SYSTEM_SYMBOLS), 0
-        added = [each if isinstance(each, str) else None for each in symbols] if isinstance(symbols, list) else []
-        self._symbols += added
-        self._symbol_bytes += sum(_SYMBOL_BYTES + len(each or "") for each in added)
-        if self._symbol_bytes > _SYMBOL_BYTES_MAX:
-            raise FileError("The symbol table is larger than 64 MB")
 
     def _fill(self, container: Any) -> Iterator[object]:
         at, end, name, pause_at = 0, len(self._data), 0, _STEP_BYTES
@@ -191,7 +209,7 @@ class _BinaryParser:
             return _Foreign("a timestamp")
         number = int.from_bytes(content)
         if kind == _SYMBOL:
-            return _Foreign("a symbol without text") if (text := self._text(number)) is None else text
+            return NO_TEXT if (text := self._text(number)) is None else text
         if kind == _NEGATIVE and not number:
             raise ValueError("an integer is negative zero")
         return number if kind == _POSITIVE else -number
@@ -202,19 +220,14 @@ class _BinaryParser:
         names, end = [], at + length
         while at < end:
             number, at = _unsigned(self._data, at)
-            names.append(self._symbol(number))
+            names.append(self._symbols.text(number))
         return tuple(names), at
 
     def _text(self, number: int) -> str | None:
         """Each use of a symbol adds its text to the item's size."""
-        text = self._symbol(number)
+        text = self._symbols.text(number)
         self._spend(len(text or ""))
         return text
-
-    def _symbol(self, number: int) -> str | None:
-        if number >= len(self._symbols):
-            raise ValueError(f"the symbol {number} is not defined")
-        return self._symbols[number]
 
     def _spend(self, values: int) -> None:
         self._left -= values

@@ -68,7 +68,7 @@ ONLY_IN = {
     "cryptography": ("cluster/sealing.py", "cluster/tls.py", "trizone/certificates.py"),
     "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
     "obstore": ("cluster/objects/s3.py",),
-    "amazon": ("router/formats/ion_parser.py", "router/formats/ion_rows.py"),
+    "amazon": ("router/formats/ion_parser.py", "router/formats/ion_rows.py", "router/formats/ion_symbols.py"),
     "httptools": ("router/http_connection.py",),
     "isal": (
         "cluster/archive/encoding.py",

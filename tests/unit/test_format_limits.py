@@ -44,6 +44,7 @@ OVERSIZED = {
     "text list": ("ION", "{Item:{v:[" + "1," * MANY + "]}}"),
     "text expression": ("ION", "{Item:{v:(" + "()" * MANY + ")}}"),
     "text operators": ("ION", "{Item:{v:(" + "a+" * MANY + ")}}"),
+    "text long symbol": ("ION", '$ion_symbol_table::{symbols:["' + "x" * 1000 + '"]} [' + "$10," * 9 + "]"),
     "binary list": ("ION", VERSION_MARKER + binary(11, b"\x20" * MANY)),
     "binary padding": ("ION", VERSION_MARKER + binary(11, b"\x00" * MANY)),
     "binary symbols": ("ION", VERSION_MARKER + symbol_table(*[b""] * 3000)),
@@ -91,22 +92,36 @@ def test_the_densest_valid_items_are_read(form, value):
 
 
 @pytest.mark.parametrize(
-    "text",
+    "annotation",
     [
-        '$ion_symbol_table::{symbols:["a"]}',
-        "'$ion_symbol_table' /**/ ::{}",
-        "'\\x24ion_symbol_table'" + " " * 100_000 + "::{}",
-        "$3::{}",
-        "{Item:{a:$010}}",
+        "$ion_symbol_table::",
+        "'$ion_symbol_table' /**/ ::",
+        "'\\x24ion_symbol_table'" + " " * 100_000 + "::",
+        "$3::a::",
     ],
-    ids=range(5),
+    ids=range(4),
 )
-def test_text_ion_has_no_symbol_tables(text):
-    good = "{Item:{'$ion_symbol_table':'\\n','$3':$3a,a:\"$ion_symbol_table::\"}} "
-    item = {"$ion_symbol_table": {"S": "\n"}, "$3": {"S": "$3a"}, "a": {"S": "$ion_symbol_table::"}}
-    found = read(good + text, "ION", lenient=True)
-    assert found[1] == item
-    assert found[max(found)].startswith("Text Ion cannot have symbol tables")
+def test_text_ion_may_have_symbol_tables(annotation):
+    plain = "{Item:{'$ion_symbol_table':'\\n','$3':$3a,a:\"$ion_symbol_table::\",b:'\\t'::1,c:$ion_1_0}} "
+    texts = {"$ion_symbol_table": "\n", "$3": "$3a", "a": "$ion_symbol_table::", "c": "$ion_1_0"}
+    item = {name: {"S": text} for name, text in texts.items()} | {"b": {"N": "1"}}
+    table = annotation + '{symbols:["Item","$dynamodb_SS"]} '
+    found = read(plain + table + "{$10:{a:$010,b:$11::[$4],c:$3::{symbols:[]},d:x::$4}} " + plain, "ION")
+    by_ids = {"a": {"S": "Item"}, "b": {"SS": ["name"]}, "c": {"M": {"symbols": {"L": []}}}, "d": {"S": "name"}}
+    assert found == {1: item, 2: by_ids, 3: item}
+
+
+def test_text_symbol_tables_are_appended_reset_and_bounded(monkeypatch):
+    first, more = '$ion_symbol_table::{symbols:["%s"]} ', '$ion_symbol_table::{imports:$3,symbols:["%s"]} '
+    tables, item = first % "Item" + more % "id", "{$10:{$11:7}}"  # its odd length puts a piece's end at every place
+    assert list(read(tables + item * 20_000, "ION").values()) == [{"id": {"N": "7"}}] * 20_000
+    for reset in ("$ion_1_0 ", "$ion_symbol_table::null.struct "):
+        assert "symbol 10 is not defined" in read(tables + reset + item, "ION")[1]
+    assert "symbol 12 is not defined" in read(tables + "$12", "ION")[1]
+    assert "is unknown" in read('$ion_symbol_table::{imports:[{name:"a",version:1,max_id:999999999}]}', "ION")[1]
+    monkeypatch.setattr(ion_binary, "_SYMBOL_BYTES_MAX", 10_000)
+    assert "symbol table is larger" in read(more % ("x" * 1000) * 10, "ION")[1]
+    assert read(first % ("x" * 1000) * 10, "ION") == {}
 
 
 def test_binary_symbol_tables_are_appended_reset_and_bounded(monkeypatch):
