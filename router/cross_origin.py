@@ -59,8 +59,7 @@ class CrossOrigin:
             return True
         if headers.get(b"sec-fetch-site") == b"cross-site":
             return False
-        # A page can change these two headers, but it cannot remove the first.
-        if b"accept-language" not in headers and not headers.get(b"user-agent", b"").startswith(b"Mozilla/"):
+        if not _may_be_browser(headers):
             return True
         host = headers.get(b"host", b"")
         return bool(_ADDRESS.fullmatch(host)) or self._allows(b"http://" + host) or self._allows(b"https://" + host)
@@ -84,3 +83,11 @@ class CrossOrigin:
         lines += b"access-control-allow-methods: " + method + b"\r\n"
         headers = request.get(b"access-control-request-headers")
         return lines if headers is None else lines + b"access-control-allow-headers: " + headers + b"\r\n"
+
+
+def _may_be_browser(headers: Mapping[bytes, bytes]) -> bool:
+    """A page can change Accept-Language and User-Agent. It can neither remove the first nor set a Sec- header."""
+    if b"sec-fetch-mode" in headers and b"sec-fetch-site" not in headers:
+        return False  # Node's fetch; a browser sends both or neither
+    agent = headers.get(b"user-agent", b"")
+    return b"accept-language" in headers or (agent.startswith(b"Mozilla/") and b"PowerShell/" not in agent)

@@ -10,6 +10,8 @@ from trizone.router.http_messages import HttpRequest
 
 ALLOW = "access-control-allow-origin"
 APP = "https://app.example"
+NODE = {"user-agent": "node", "accept-language": "*"}
+POWERSHELL = {"user-agent": "Mozilla/5.0 (Windows NT 10.0; Microsoft Windows 10.0.22631; en-US) PowerShell/7.4.1"}
 
 
 def _ask(origin: str, *origins: str) -> HttpAnswer:
@@ -102,6 +104,12 @@ def test_each_answer_is_for_the_page_that_asked() -> None:
         ("GET /", "site.example", {"accept-language": "en"}, True),
         ("GET /trizone/status", "trizone.default.svc:8000", {"user-agent": "curl/8"}, True),
         ("GET /trizone/status", "site.example:8000", {"user-agent": "curl/8", "accept-language": ""}, False),
+        ("GET /trizone/status", "trizone:8000", NODE | {"sec-fetch-mode": "cors"}, True),
+        ("GET /trizone/status", "trizone:8000", POWERSHELL, True),
+        # What a page can make of its own request:
+        ("GET /trizone/status", "site.example", NODE, False),
+        ("GET /trizone/status", "site.example", NODE | {"sec-fetch-mode": "cors", "sec-fetch-site": "none"}, False),
+        ("GET /trizone/status", "site.example", POWERSHELL | {"accept-language": "*"}, False),
         ("GET /trizone/hot/orders", "site.example:8000", {"user-agent": "Mozilla/5.0"}, False),
         ("GET /trizone/status", "10.0.0.1.site.example", {"accept-language": "en"}, False),
         ("GET /trizone/status", "127.0.0.1:8000", {"sec-fetch-site": "cross-site"}, False),
