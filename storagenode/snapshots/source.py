@@ -7,6 +7,7 @@ import contextlib
 import logging
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from typing import Final
 
 from trizone.cluster.clock import Clock
@@ -66,7 +67,7 @@ class SnapshotSource:
         self._keeper = keeper
         self._executor = executor
         self._sending: dict[int, _Sending] = {}
-        self._paced_until: dict[int, float] = {}  # by the node that fetches
+        self._paced_until: dict[int, float] = {}  # in boot time, by the node that fetches
         self.sent_bytes = 0
 
     async def run(self) -> None:
@@ -100,7 +101,7 @@ class SnapshotSource:
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
         sending.asked_at = self._time.now()
-        if sending.asked_at < self._paced_until.get(request.from_node, sending.asked_at):
+        if self._clock.boottime() < self._paced_until.get(request.from_node, -inf):
             return _Reply(state=_Reply.PACED)
         restarted = sending.manifest != request.manifest
         chunk = 0 if restarted else request.chunk

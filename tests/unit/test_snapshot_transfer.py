@@ -402,6 +402,19 @@ def test_it_arrives_when_one_chunk_takes_longer_than_a_call_may(slow_side, rate)
     run(story)
 
 
+def test_an_earlier_stall_of_the_source_does_not_slow_a_transfer() -> None:
+    async def story(transfer: Transfer) -> None:
+        transfer.source.pace.bytes_per_second = CHUNK_BYTES // 2
+        transfer.source.put(12)
+        await asyncio.sleep(1000)  # the source does not read its time meanwhile
+        async with asyncio.timeout(15):
+            await transfer.fetch()
+        assert Reply.PACED in [reply.state for reply in transfer.wire.replies]
+        assert transfer.content() == CONTENT
+
+    run(story)
+
+
 @pytest.mark.parametrize("wrong", ["cluster", "node", "partition", "state"])
 def test_who_asks_the_wrong_node_gets_nothing(wrong: str) -> None:
     async def story(transfer: Transfer) -> None:
