@@ -31,6 +31,8 @@ RETRY_WANTED_SECONDS: Final = 2.0
 """The retry interval if a follower is waiting for the snapshot."""
 COMPACT_SECONDS: Final = 10.0
 """The pause between looks for stores that deletes have left mostly empty. Deletes add little to the log."""
+COMPACT_RETRY_SECONDS_MAX: Final = 3600.0
+"""The pause after a failed compaction begins at `RETRY_SECONDS`, and doubles up to this."""
 
 
 class SnapshotKeeper:
@@ -61,6 +63,7 @@ class SnapshotKeeper:
         self._asked_at = float("-inf")
         self._compact_at = 0.0
         self._weighed: dict[HostedReplica, int] = {}  # the applied position at the last look
+        self._compact_retries: dict[HostedReplica, tuple[float, float]] = {}  # the next try, and the pause after it
 
     def want(self, hosted: HostedReplica) -> None:
         """Request a newer snapshot of this replica."""
@@ -95,16 +98,20 @@ class SnapshotKeeper:
         if now < self._compact_at:
             return
         self._weighed = {hosted: position for hosted, position in self._weighed.items() if not hosted.dropped}
+        self._compact_retries = {hosted: each for hosted, each in self._compact_retries.items() if not hosted.dropped}
         for hosted in self._replicas:
             position = hosted.partition.applied.position
             if self._weighed.get(hosted) == position or not _may_compact(hosted):
                 continue
+            retry_at, pause = self._compact_retries.get(hosted, (now, RETRY_SECONDS))
             if not is_wasteful(hosted.store):
                 self._weighed[hosted] = position
-            elif self._not_before.get(hosted.partition_id, now) <= now:
+                self._compact_retries.pop(hosted, None)
+            elif retry_at <= now:
                 await self._copier.take(hosted)
                 if _may_compact(hosted) and is_wasteful(hosted.store):
-                    self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
+                    longer = min(2 * pause, COMPACT_RETRY_SECONDS_MAX)
+                    self._compact_retries[hosted] = self._clock.boottime() + pause, longer
                 return
         self._compact_at = now + COMPACT_SECONDS
 

@@ -6,7 +6,7 @@ import asyncio
 
 from tests.simulation.noticed import logged_errors
 from tests.simulation.snapshot_cluster import TABLE, run
-from trizone.storagenode.snapshots.keeper import COMPACT_SECONDS
+from trizone.storagenode.snapshots.keeper import COMPACT_SECONDS, RETRY_SECONDS
 
 
 def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monkeypatch):
@@ -28,6 +28,35 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
         assert [member.node.snapshots.compacted for member in world.cluster.nodes] == [1, 1, 1]
         world.check()
         await world.check_items()
+
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypatch):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await world.settle()
+        copier, (hosted,) = world.node("node-a").node.snapshots, world.hosted("node-a")
+        tries, loop = [], asyncio.get_running_loop()
+
+        async def take(_):
+            tries.append(loop.time())
+            return True
+
+        with monkeypatch.context() as patch:
+            patch.setattr(copier, "take", take)
+            patch.setattr("trizone.storagenode.snapshots.keeper.is_wasteful", lambda store: store is hosted.store)
+            await world.write(1)
+            assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_SECONDS, step=0.5)
+            assert tries[1] - tries[0] >= RETRY_SECONDS
+            assert tries[2] - tries[1] >= 2 * RETRY_SECONDS
+            patch.setattr("trizone.storagenode.snapshots.keeper.outgrown", lambda each, *_: is_due(each))
+
+            def is_due(each):
+                return each is hosted and len(tries) == 3
+
+            assert await world.cluster.until(lambda: len(tries) == 4, RETRY_SECONDS / 3, step=0.5)
 
     run(1, story, snapshot_log_bytes=64 << 20)
 
