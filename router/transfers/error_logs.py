@@ -16,8 +16,8 @@ from trizone.router.transfers.file_load import BadRow
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 
 LOGGED_ROWS_MAX: Final = 100
-_IMPORT_KEY: Final = re.compile(rf"{IMPORTS}/((\d{{14}})-[0-9a-f]{{8}})/errors/\d+\.json")
-"""An import's id begins with its start in milliseconds."""
+_IMPORT_KEY: Final = re.compile(rf"{IMPORTS}/((\d{{14}})-[0-9a-f]{{8}})/(?:errors/\d+\.json|owner-(.+))")
+"""An import's id begins with its start in milliseconds. The empty object `owner-NAME` tells whose log it is."""
 
 _log = logging.getLogger(__name__)
 
@@ -56,15 +56,21 @@ class ImportLog(ErrorLog):
     ROWS_MAX = 10_000
     _ARN = "importArn"
 
-    def __init__(self, input_bucket: str, transfer: Transfer, archive: ObjectStore | None, clock: Clock) -> None:
+    def __init__(
+        self, input_bucket: str, transfer: Transfer, archive: ObjectStore | None, owner: str, clock: Clock
+    ) -> None:
         super().__init__(input_bucket, transfer, archive, IMPORTS)
+        self._id = transfer.id
+        self._owner = owner
         self._clock = clock
         self._pruned = False
 
     async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
         try:
             if not self._pruned:
-                await prune_import_logs(store, self._clock.wall())
+                await prune_import_logs(store, self._owner, self._clock.wall())
+                if self._owner:
+                    await store.put(f"{IMPORTS}/{self._id}/owner-{self._owner}", b"")
                 self._pruned = True
             await store.put(key, lines)
         except ObjectStoreError as error:
@@ -72,10 +78,10 @@ class ImportLog(ErrorLog):
             self._store = None
 
 
-async def prune_import_logs(archive: ObjectStore, now: float) -> None:
-    """Delete the logs that have outlived their jobs. The ids decide, because clusters may share an archive."""
+async def prune_import_logs(archive: ObjectStore, owner: str, now: float) -> None:
+    """Delete the logs that have outlived their jobs. Clusters may share an archive: only those of `owner` go early."""
     files = [match async for each in archive.list(f"{IMPORTS}/") if (match := _IMPORT_KEY.fullmatch(each.key))]
-    newest = set(sorted({file[1] for file in files})[-ENDED_JOBS_MAX:])
-    for file in files:
-        if file[1] not in newest or now - int(file[2]) / 1000 > ENDED_JOBS_KEPT_S:
+    surplus = set(sorted(file[1] for file in files if file[3] == owner)[:-ENDED_JOBS_MAX])
+    for file in sorted(files, key=lambda file: file[0]):  # the owner's name goes last
+        if file[1] in surplus or now - int(file[2]) / 1000 > ENDED_JOBS_KEPT_S:
             await archive.delete(file[0])

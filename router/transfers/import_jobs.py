@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from typing import Final
+from urllib.parse import quote
 
+from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.router.formats.manifests import under
 from trizone.router.formats.rows import ReadOptions
 from trizone.router.jobs.new_table import create_table, open_table
@@ -57,7 +59,10 @@ async def _fill_new_table(run: JobRun, transfer: Transfer) -> None:
         types=table.attribute_types,
         keys=table.keys.attributes,
     )
-    errors = ImportLog(source["S3Bucket"], transfer, run.context.storage.archive, run.context.clock)
+    context = run.context
+    root = ROOTS.get(context.catalog.topology.records, OWN)  # a copy of the cluster has the same id, but forks its root
+    owner = quote(root.name if root else context.catalog.topology.cluster_id, safe="")
+    errors = ImportLog(source["S3Bucket"], transfer, context.storage.archive, owner, context.clock)
     await FileLoad(run, bucket, objects, options, errors.add).load()
 
 

@@ -212,17 +212,24 @@ def test_error_logs_are_bounded_and_go_with_their_jobs(client, bucket, archive, 
     done = ended(client, start_import(client, bucket.name))
     logs = (archive / "imports" / done["ImportArn"].rpartition("/")[2]).rglob("*.json")
     assert (done["ErrorCount"], sum(log.read_text().count("\n") for log in logs)) == (2000, 700)
+    assert list((archive / "imports" / done["ImportArn"].rpartition("/")[2]).glob("owner-*"))
     assert (expired.exists(), foreign.exists()) == (False, True)
     assert ended(client, start_bulk(client, new_table(client), bucket))["FailedItemCount"] == 2000
     assert [log.read_text().count("\n") for log in bucket.glob("out/**/*.json")] == [5]
 
 
-async def test_only_the_logs_of_the_newest_imports_are_kept():
-    store, keys = MemoryObjectStore(), [f"imports/{time:014d}-00000000/errors/0.json" for time in range(203)]
-    for key in keys:
+async def test_a_cluster_keeps_its_newest_logs_and_all_young_ones_of_others():
+    def log(time, *owners):
+        return [f"imports/{time:014d}-00000000/{name}" for name in ("errors/0.json", *owners)]
+
+    store, others = MemoryObjectStore(), [*log(0), *log(1, "owner-other"), *log(999, "owner-other")]
+    own = [key for time in range(2, 205) for key in log(time, "owner-own")]
+    for key in others + own:
         await store.put(key, b"")
-    await prune_import_logs(store, now=1)
-    assert sorted([each.key async for each in store.list()]) == keys[3:]
+    await prune_import_logs(store, "own", now=1)
+    assert {each.key async for each in store.list()} == {*others, *own[6:]}
+    await prune_import_logs(store, "own", now=91 * 86_400)
+    assert [each async for each in store.list()] == []
 
 
 def test_an_import_goes_on_when_its_log_has_no_room(client, bucket, archive, monkeypatch):
