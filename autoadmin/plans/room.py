@@ -21,7 +21,8 @@ class TooFewZonesError(ApiError):
 def nodes_with_room(topology: Topology, live: frozenset[int], short: frozenset[int], *, internal: bool) -> set[int]:
     """The live nodes that may take new partitions. Raises ApiError when full disks leave fewer than three zones.
 
-    An `internal` table needs room in two zones only, so that one full disk does not fail the first transaction.
+    An `internal` table may use one zone without room, so that one full disk does not fail the first transaction. That
+    holds also while another zone is down.
     """
     nodes = [node for node in topology.nodes.values() if node.id in live]
     zones = {node.zone for node in nodes if node.id not in short}
@@ -29,7 +30,7 @@ def nodes_with_room(topology: Topology, live: frozenset[int], short: frozenset[i
     roomy = {node.id for node in nodes} - short
     if len(zones) >= VOTERS or not blocking:
         return roomy
-    if internal and len(zones) == VOTERS - 1:
+    if internal and zones and (len(zones) == VOTERS - 1 or len({node.zone for node in blocking}) == 1):
         return roomy | {blocking[0].id}
     names = ", ".join(sorted(node.name for node in blocking))
     raise unavailable(

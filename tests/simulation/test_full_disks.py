@@ -179,6 +179,18 @@ async def test_the_first_transaction_succeeds_with_one_full_disk(made):
     assert await call(made, "TransactWriteItems", TransactItems=writes, ClientRequestToken="once") == {}
 
 
+@simulated()
+async def test_the_first_transaction_succeeds_with_one_disk_short_and_a_zone_down(made):
+    short, _, down = made.cluster.nodes
+    short.disk.fill(RESERVE - 1)
+    await down.crash()
+    await asyncio.sleep(10)
+    assert "node-a" in str(await create(made, "new"))
+    writes = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": key}}}} for key in "ab"]
+    assert await call(made, "TransactWriteItems", TransactItems=writes, ClientRequestToken="once") == {}
+    down.start()
+
+
 @simulated(zones=(2, 1, 1), partitions=2)
 async def test_new_tables_avoid_a_full_node(made):
     victim = made.node("node-a2")
