@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs, with_changed_backups
 from trizone.autoadmin.archive.sweep import Sweeper
-from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.autoadmin.record_changes import with_records
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive import names
@@ -85,7 +85,9 @@ class BackupKeeper:
         if needs.creating or needs.unlisted or self._reading or self._failures:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
-            self.is_busy = await self._finish(self._due(needs.creating)) or await self._adopt(self._due(needs.unlisted))
+            creating, unlisted = self._due(needs.creating), self._due(needs.unlisted)
+            with contextlib.suppress(NoRoomToCopyError):
+                self.is_busy = await self._finish(creating) or await self._adopt(unlisted)
 
     def _due(self, backups: dict[str, Backup]) -> dict[str, Backup]:
         return {key: backup for key, backup in backups.items() if key not in self._failures}
@@ -158,11 +160,7 @@ class BackupKeeper:
 
     async def _copy_some(self, runs: list[Run]) -> bool:
         """Copy the last runs, and remove them from the list. Returns whether it is empty."""
-        size = 0
-        while runs and size < manifests.RUN_BYTES:
-            await self._writer.copy_inherited(runs[-1])
-            size += runs.pop().size
-        if size:
+        if size := await self._writer.copy_some(runs):
             await self._context.pace(size)
         return not runs
 

@@ -83,6 +83,8 @@ class TableArchiver:
             needs.is_missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed
         ):
             yield "the archive lacks some of its backups; trizone archive verify names them"
+        if self._writer.lacks_room and self.is_inheriting:
+            yield "copying from the former history waits for free space in the archive"
         if damaged:
             yield f"damaged objects in data/{self._table}: {', '.join(damaged[:3])}; see trizone archive verify"
 

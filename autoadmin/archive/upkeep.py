@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.sweep import Sweeper
-from trizone.autoadmin.archive.writer import TableWriter
+from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError, verify_run
 from trizone.cluster.archive.folder import names_in
@@ -36,7 +36,7 @@ class Upkeep:
     @property
     def is_busy(self) -> bool:
         """Whether a sweep, a scrub or the copying of inherited objects is in progress."""
-        return bool(self._sweeper.is_busy or self._unscrubbed or self._uncopied)
+        return bool(self._sweeper.is_busy or self._unscrubbed or (self._uncopied and not self._writer.lacks_room))
 
     async def step(self, needs: Callable[[], Needs], in_use: Iterable[Run]) -> None:
         """Do what is due. `in_use` are the runs of work in progress."""
@@ -46,7 +46,8 @@ class Upkeep:
         await self._sweeper.step(needs(), (*in_use, *self._unscrubbed, *self._uncopied))
         scrubbed_s = (self._context.now_ms() - self._writer.saved.scrubbed_at) / 1000
         if self._writer.saved.inherited:
-            await self._copy_inherited()
+            with contextlib.suppress(NoRoomToCopyError):
+                await self._copy_inherited()
         elif self._unscrubbed or scrubbed_s >= self._context.settings.archive_scrub_interval:
             await self._scrub(needs())
 
@@ -132,18 +133,16 @@ class Upkeep:
             await self._writer.save(replace(self._writer.saved, scrubbed_at=self._context.now_ms()))
 
     async def _copy_inherited(self) -> None:
-        """Copy one run from a parent's folder, newest first. The lists go last."""
+        """Copy some runs from a parent's folder, newest first. The lists go last."""
         writer, folder = self._writer, self._writer.folder
         if not self._uncopied:
             own = set(await names_in(folder.store, folder.data, names.OBJECT))
             self._uncopied = [run for run in await self._all_runs(with_backups=False) if run.name not in own]
-        for run in self._uncopied[-1:]:
-            await writer.copy_inherited(run)
-            await self._context.pace(self._uncopied.pop().size)
+        if size := await writer.copy_some(self._uncopied):
+            await self._context.pace(size)
         if not self._uncopied:
             for listed in writer.saved.lists:
-                with contextlib.suppress(ArchiveDamagedError):
-                    await writer.claim.put(folder.data + listed.name, await folder.get(listed.name))
+                await writer.copy_inherited(listed)
             await writer.save(replace(writer.saved, inherited=False))
             await writer.settle()
             self._sweeper.later()

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.archive.forks import inherited_manifest
+from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import (
     CHANGES,
@@ -26,11 +27,17 @@ from trizone.cluster.archive.encoding import (
 from trizone.cluster.archive.folder import TableFolder, names_in
 from trizone.cluster.archive.manifest import Run, RunList, TableManifest, runs_to_merge
 from trizone.cluster.archive.names import Retired
+from trizone.cluster.objects.store import DiskStore, StoreFullError
 
 LISTED_RUNS = 64
 """Old runs move from the manifest into lists of this length."""
+LINKS_PER_STEP = 64
 
 _log = logging.getLogger(__name__)
+
+
+class NoRoomToCopyError(Exception):
+    """An inherited object waits for space. The archive does not count as full: that would shorten grace periods."""
 
 
 def _essence(manifest: TableManifest) -> object:
@@ -51,6 +58,8 @@ class TableWriter:
         self.saved = self.spare = TableManifest()
         self.saved_name = self.spare_name = ""
         self.is_open = False
+        self.lacks_room = False
+        """Whether the last inherited object had to wait for space."""
         self._now_ms = now_ms
 
     async def open(self) -> None:
@@ -127,11 +136,41 @@ class TableWriter:
         else:
             await self.forget_damage(set(self.saved.damaged) - {name})
 
-    async def copy_inherited(self, run: Run) -> None:
-        """Copy a run from a parent's folder, under the same name."""
-        async with self.checking(run.name):
-            verify_run(run, data := await self.folder.get(run.name))
-            await self.claim.put(self.folder.data + run.name, data)
+    async def copy_some(self, runs: list[Run]) -> int:
+        """Copy the last inherited runs, and remove them from the list. Returns the bytes that this has moved."""
+        size = 0
+        for run in reversed(runs[-LINKS_PER_STEP:]):
+            size += 0 if await self.copy_inherited(run) else run.size
+            runs.pop()
+            if size >= manifests.RUN_BYTES:
+                break
+        return size
+
+    async def copy_inherited(self, inherited: Run | RunList) -> bool:
+        """Link or copy an object of a parent's folder. Returns whether it is a link. Raises NoRoomToCopyError."""
+        claim, store, name, self.lacks_room = self.claim, self.claim.store, inherited.name, False
+        key, size = self.folder.data + name, inherited.size if isinstance(inherited, Run) else 0
+        if isinstance(store, DiskStore):
+            await claim.check()
+            for parent in claim.fork.parents if claim.fork else ():
+                if await store.link(TableFolder(store, parent, self.folder.table).data + name, key):
+                    return True
+        if not isinstance(store, DiskStore) or await store.has_ample_room(key, size):
+            with contextlib.suppress(StoreFullError):
+                await self._copy(inherited)
+                return False
+        self.lacks_room = True
+        raise NoRoomToCopyError
+
+    async def _copy(self, inherited: Run | RunList) -> None:
+        try:
+            data = await self.folder.get(inherited.name)
+            if isinstance(inherited, Run):
+                verify_run(inherited, data)
+        except ArchiveDamagedError:
+            await self.record_damage(inherited.name)
+        else:
+            await self.claim.put(self.folder.data + inherited.name, data)
 
     async def put_run(self, builder: RunBuilder) -> Run:
         """Upload a run."""

@@ -28,11 +28,14 @@ from trizone.cluster.objects.store import (
 
 T = TypeVar("T")
 _PARTIAL = ".trizone-partial"
+AMPLE_RESERVES = 4
+AMPLE_SHARE = 0.1
+"""Ample room is so many times the reserve, and this share of the disk."""
 _PERMANENT = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENAMETOOLONG, errno.ENOTDIR, errno.EISDIR, errno.EEXIST}
 
 
 class FolderStore:
-    """An `ObjectStore` of the files under `root`. With `create`, a missing root counts as empty.
+    """An `ObjectStore` and `DiskStore` of the files under `root`. With `create`, a missing root counts as empty.
 
     `reserve` returns the bytes that a write of a key must leave free.
     """
@@ -63,6 +66,16 @@ class FolderStore:
     async def delete(self, key: str) -> None:
         """Delete the file, and the folders that this leaves empty."""
         await self._run(partial(self._delete, checked_key(key)))
+
+    async def link(self, source: str, key: str) -> bool:
+        """Make a hard link, if the source exists and the file system can."""
+        return await self._run(partial(self._link, checked_key(source), checked_key(key)))
+
+    async def has_ample_room(self, key: str, size: int) -> bool:
+        """Some network file systems report no size at all."""
+        usage = await self._run(partial(shutil.disk_usage, self._root))
+        ample = max(AMPLE_RESERVES * self._reserve(key), AMPLE_SHARE * usage.total)
+        return not usage.total or usage.free - size >= ample
 
     async def _run(self, work: Callable[[], T]) -> T:
         try:
@@ -98,6 +111,17 @@ class FolderStore:
         for created in (path, *new_folders):
             LocalDisk().sync_directory(str(created.parent))
         return _etag(status)
+
+    def _link(self, source: str, key: str) -> bool:
+        original, path = self._path(source).resolve(), self._path(key)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        for created in path.parents[: key.count("/")]:  # also if the link fails: `put` syncs only its own folders
+            LocalDisk().sync_directory(str(created.parent))
+        with contextlib.suppress(OSError):
+            os.link(original, path)
+        if is_linked := path.is_file():
+            LocalDisk().sync_directory(str(path.parent))
+        return is_linked
 
     def _get(self, key: str, start: int, end: int | None) -> bytes:
         try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, runtime_checkable
 
 
 class ObjectStoreError(Exception):
@@ -65,6 +65,19 @@ class ObjectStore(Protocol):
 
     async def delete(self, key: str) -> None:
         """Delete an object if it exists."""
+        ...
+
+
+@runtime_checkable
+class DiskStore(Protocol):
+    """What a store on a disk adds, whose space can run out. Every method raises ObjectStoreError."""
+
+    async def link(self, source: str, key: str) -> bool:
+        """Give an object a second key that takes no space. Returns whether `key` exists now."""
+        ...
+
+    async def has_ample_room(self, key: str, size: int) -> bool:
+        """Whether an object that can wait would leave far more than the reserve."""
         ...
 
 

@@ -6,6 +6,7 @@ import os
 import threading
 from functools import partial
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 
 import pytest
 
@@ -141,3 +142,19 @@ async def test_items_and_exports_leave_the_disks_reserve_and_manifests_may_use_i
             await store.put(key, b"x")
     await storage.archive.put(folder.manifests + "next", b"x")
     assert [each.key async for each in storage.archive.list()] == [folder.manifests + "next"]
+
+
+async def test_a_link_takes_no_space_and_outlives_its_source(tmp_path):
+    store = FolderStore(tmp_path)
+    await store.put("old/run", b"items")
+    assert [await store.link(source, "new/run") for source in ("old/none", "old/run", "old/run")] == [False, True, True]
+    assert (tmp_path / "new/run").samefile(tmp_path / "old/run")
+    await store.delete("old/run")
+    assert await store.get("new/run") == b"items"
+
+
+@pytest.mark.parametrize(("total", "reserve", "most"), [(1000, 0, 400), (1000, 100, 100)])
+async def test_ample_room_is_a_tenth_of_the_disk_and_four_reserves(tmp_path, monkeypatch, total, reserve, most):
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(total=total, free=500))
+    store = FolderStore(tmp_path, reserve=lambda _: reserve)
+    assert [await store.has_ample_room("run", size) for size in (most, most + 1)] == [True, False]

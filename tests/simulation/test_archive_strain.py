@@ -1,0 +1,96 @@
+"""The archive when its disk is full, its store is slow, several things are lost, or many tables are busy."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from tests.simulation.checkers.restores import recovery_request, table_request
+from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
+from tests.simulation.test_archive_damage import DAY_S, problems, restored, run
+from trizone.autoadmin.archive.forks import inherited_manifest
+from trizone.cluster.archive import names
+from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
+from trizone.cluster.archive.encoding import encode_document
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.manifest import TableManifest
+from trizone.cluster.archive.records import BACKUPS, Fork
+from trizone.cluster.objects.memory import MemoryObjectStore
+from trizone.cluster.objects.store import StoreFullError
+from trizone.cluster_backups.sources import TablePast, backup_choice, backups_of
+from trizone.cluster_backups.verify import ArchiveCheck
+
+
+def folder_of(copy):
+    return TableFolder(copy.world.store, copy.root.name, copy.topology.table_named(TABLE).id)
+
+
+def context_of(copy):
+    return copy.cluster.auto_admin.service.archive._archiver._context
+
+
+def watch(store, method, before):
+    """Await `before(key)` ahead of each call."""
+    original = getattr(store, method)
+
+    async def watched(key, *more):
+        await before(key)
+        return await original(key, *more)
+
+    setattr(store, method, watched)
+
+
+@pytest.mark.parametrize("disk", ["with links", "nearly full", "refusing copies"])
+def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
+    async def story(original, objects):
+        async def link(source, key):
+            if disk == "with links" and source in objects:
+                objects[key] = objects[source]
+            return key in objects
+
+        async def has_ample_room(_key, _size):
+            return not is_full or disk == "refusing copies"
+
+        async def refuse(key):
+            is_copy = key.rpartition("/")[2] in inherited and "/data/" in key
+            assert not (is_full and is_copy and disk != "refusing copies")
+            if is_full and (is_copy or (disk == "with links" and "/data/" in key)):
+                raise StoreFullError("full")
+
+        await original.back_up()
+        await original.write()
+        await original.note_moment()
+        await original.back_up()
+        await original.stop()
+        store, copy = original.world.store, ClusterCopy(original.world, "copy", original)
+        try:
+            await copy.start()
+            while copy.backups:
+                await copy.delete_backup()
+            await asyncio.sleep(2)
+            is_full, inherited = True, {key.rpartition("/")[2] for key in objects}
+            store.link, store.has_ample_room = link, has_ample_room
+            watch(store, "put", refuse)
+            await original.start()
+            await asyncio.sleep(3)
+            original.world.clock.skew += 61
+            await copy.write()
+            await asyncio.sleep(5)
+            assert context_of(copy).is_short_of_space == (disk == "with links")
+            if disk != "with links":
+                assert "waits for free space" in problems(original)
+                await original.write()
+                await original.note_moment()
+                assert not context_of(original).is_short_of_space
+                is_full = False
+            await original.until(lambda: "still need" not in problems(original), "copy")
+        finally:
+            await copy.cluster.close()
+        alone = MemoryObjectStore()
+        alone.objects = {key: data for key, data in objects.items() if original.root.name in key}
+        for key, (_, _, items) in original.backups.items():
+            assert await archived_items(alone, BACKUPS.get(original.topology.records, key).source) == items
+
+    run(story)
