@@ -53,9 +53,9 @@ class Needs:
     follows: bool = False
     """Whether the archive needs the table's changes."""
 
-    def is_missing_from(self, manifest: TableManifest) -> bool:
-        """Whether the manifest lacks the period of a finished backup or a job."""
-        return not all(period.last == FOREVER or manifest.covers(period) for period in self.periods)
+    def missing_from(self, manifest: TableManifest) -> list[Period]:
+        """The periods of finished backups and jobs that the manifest lacks."""
+        return [period for period in self.periods if period.last != FOREVER and not manifest.covers(period)]
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,7 @@ from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import decode_manifest, names_in
-from trizone.cluster.archive.manifest import Run, TableManifest
+from trizone.cluster.archive.manifest import Period, Run, TableManifest
 from trizone.cluster.archive.names import Retired
 from trizone.cluster.objects.store import NoSuchKeyError
 
@@ -34,6 +34,8 @@ class _Named:
     needed: set[str] = field(default_factory=set)
     retired: set[str] = field(default_factory=set)
     floor: str = ""
+    unknown: set[str | Period] = field(default_factory=set)
+    """The unreadable documents that are still needed, and the periods that the manifest lacks."""
     backup_sizes: dict[str, int] = field(default_factory=dict)
 
 
@@ -51,6 +53,7 @@ class Sweeper:
         self._unnamed_since: dict[str, float] = {}
         self._garbage: list[str] = []
         self._floor = ""
+        self._unknown: set[str | Period] = set()
         self.missing_backups: set[str] = set()
         self.backup_bytes = 0
         """The size of the runs that only backups need."""
@@ -99,12 +102,15 @@ class Sweeper:
         await writer.claim.check(fresh=True)
         await self._retire_other_manifests()
         retired = await self._expire(needs)
-        is_whole = await self._add_backups(named, needs, {each.name for each in retired})
-        is_whole &= await self._add_manifest(named.needed, writer.saved) and not needs.is_missing_from(writer.saved)
+        await self._add_backups(named, needs, {each.name for each in retired})
+        named.unknown.update(await self._add_manifest(named.needed, writer.saved), needs.missing_from(writer.saved))
         self.backup_bytes = await self._backup_bytes(named)
         await self._add_manifest(named.retired, writer.spare)
         await self._add_retired(named, retired)
-        self._floor = "" if is_whole else self._floor or writer.saved_name
+        is_whole = not named.unknown
+        if is_whole or not named.unknown <= self._unknown:
+            self._floor = "" if is_whole else writer.saved_name
+        self._unknown = named.unknown
         await writer.forget_damage(named.needed if is_whole else {*named.needed, *needs.listed, *writer.saved.damaged})
         stored, floor = await names_in(folder.store, folder.data, names.OBJECT), max(self._floor, named.floor)
         kept = named.needed | named.retired
@@ -147,8 +153,7 @@ class Sweeper:
             await folder.store.delete(f"{folder.retired}{each}")
         return kept
 
-    async def _add_backups(self, named: _Named, needs: Needs, deleted: set[str]) -> bool:
-        """Returns whether the runs of all backups are known."""
+    async def _add_backups(self, named: _Named, needs: Needs, deleted: set[str]) -> None:
         folder, unreadable = self._folder, set[str]()
         for name in sorted({*await names_in(folder.store, folder.backups, names.BACKUP), *needs.listed}):
             (objects := named.retired if name in deleted else named.needed).add(name)
@@ -161,19 +166,19 @@ class Sweeper:
             if name not in deleted:
                 named.backup_sizes |= {run.name: run.size for run in runs}
         self.missing_backups = unreadable & needs.listed
-        return unreadable <= deleted
+        named.unknown |= unreadable - deleted
 
-    async def _add_manifest(self, objects: set[str], manifest: TableManifest) -> bool:
-        """Returns whether all its runs are known."""
-        is_whole = True
+    async def _add_manifest(self, objects: set[str], manifest: TableManifest) -> list[str]:
+        """Returns its unreadable lists."""
+        unreadable = []
         objects.update(run.name for run in manifest.runs)
         for listed in [each for each in manifest.lists if each.name not in objects]:
             objects.add(listed.name)
             try:
                 objects.update(run.name for run in await self._folder.runs(listed))
             except ArchiveDamagedError:
-                is_whole = False
-        return is_whole
+                unreadable.append(listed.name)
+        return unreadable
 
     async def _backup_bytes(self, named: _Named) -> int:
         shared: set[str] = set()
@@ -185,6 +190,8 @@ class Sweeper:
         for each in (each for each in retired if names.OBJECT.fullmatch(each.name)):
             try:
                 key = f"{self._folder.retired}{each}"
-                await self._add_manifest(named.retired, decode_manifest(key, each.name, await self._folder.read(key)))
+                manifest = decode_manifest(key, each.name, await self._folder.read(key))
             except ArchiveDamagedError:
                 named.floor = max(named.floor, each.name)
+            else:
+                named.floor = max([named.floor, *await self._add_manifest(named.retired, manifest)])

@@ -79,9 +79,7 @@ class TableArchiver:
         """For the operator, without the table's name."""
         needs, damaged = self._needs(), self.manifest.damaged
         yield from filter(None, (self.problem, *self._backups.problems))
-        if self._writer.is_open and (
-            needs.is_missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed
-        ):
+        if self._writer.is_open and (needs.missing_from(self.manifest) or self._sweeper.missing_backups & needs.listed):
             yield "the archive lacks some of its backups; trizone archive verify names them"
         if self._writer.lacks_room and self.is_inheriting:
             yield "copying from the former history waits for free space in the archive"

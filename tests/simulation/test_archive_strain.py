@@ -94,3 +94,23 @@ def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
             assert await archived_items(alone, BACKUPS.get(original.topology.records, key).source) == items
 
     run(story)
+
+
+def test_each_lost_backup_manifest_keeps_its_objects():
+    async def story(copy, objects):
+        lost = {}
+        for _ in range(2):
+            await copy.back_up()
+            await asyncio.sleep(3)
+            key = folder_of(copy).backups + list(copy.backups.values())[-1][1].backup
+            lost[key] = objects.pop(key)
+            await copy.write()
+            await copy.back_up()
+            await asyncio.sleep(4)
+            copy.world.clock.skew += 2 * DAY_S
+            await asyncio.sleep(4)
+        objects |= lost
+        for _, source, items in copy.backups.values():
+            assert await archived_items(copy.world.store, source) == items
+
+    run(story)
