@@ -41,14 +41,21 @@ class TableCheck:
 
     async def is_restorable(self, source: ArchivedPeriod) -> bool:
         """Whether a restore of this backup would succeed. Raises NotArchivedError."""
-        try:
-            contents = await self.folder.contents(source)
-        except ArchiveDamagedError as error:
-            await self._note(error.name)
-            return False
-        if source.backup:
-            await self._check_copies(self.folder.backups + source.backup)
-        return not await self._damaged(contents.runs)
+        damaged: set[str] = set()
+        while True:
+            known = set(damaged)
+            try:
+                contents = await self.folder.contents(source, damaged)
+            except ArchiveDamagedError as error:
+                await self._note(error.name)
+                return False
+            for name in damaged - known:
+                await self._note(name)
+            if source.backup:
+                await self._check_copies(self.folder.backups + source.backup)
+            if (lost := {run.name for run in await self._damaged(contents.runs)}) <= damaged:
+                return not lost
+            damaged |= lost
 
     async def periods(self, within: Period, *, last_only: bool = False) -> tuple[FoundManifest, list[Period]]:
         """The manifest, and the times that it can restore, in order. It looks again if runs were merged meanwhile."""
@@ -79,11 +86,20 @@ class TableCheck:
                 self.damage |= {} if is_whole_document(data) else {key: HALF_DAMAGED}
 
     async def _period(self, manifest: TableManifest, snapshot: TableSnapshot, within: Period) -> Period | None:
-        """A time needs the snapshot, and all changes up to that time or the snapshot's end."""
+        """The intact part of the snapshot's times. An earlier snapshot may stand in for it."""
         later = [each.first - 1 for each in manifest.snapshots if each.first > snapshot.first]
         first, last = max(snapshot.first, within.first), min(snapshot.until, manifest.latest, within.last, *later)
         if first > last or snapshot is not manifest.snapshot_for(first):
             return None
+        for each in (snapshot, *manifest.fallbacks_for(first)):
+            if period := await self._period_from(manifest, each, first, last):
+                return period
+        return None
+
+    async def _period_from(
+        self, manifest: TableManifest, snapshot: TableSnapshot, first: int, last: int
+    ) -> Period | None:
+        """A time needs the snapshot, and all changes up to that time or the snapshot's end."""
         needed = Period(snapshot.first + 1, max(last, snapshot.last))
         items = await self._listed(snapshot)
         runs, lost = list(manifest.runs), list[Run | RunList]()

@@ -124,12 +124,24 @@ class TableFolder:
             raise ArchiveDamagedError(name)
         return found
 
-    async def contents(self, source: ArchivedPeriod) -> Contents:
-        """What restores the table at the end of the period."""
+    async def contents(self, source: ArchivedPeriod, damaged: set[str] | None = None) -> Contents:
+        """What restores the table at the end of the period.
+
+        If an earlier snapshot avoids the `damaged` objects, it takes that. It adds the damaged lists that it meets.
+        """
         if source.backup:
             return (await self.backup(source.backup)).contents
         time, found = source.period.last, await self.find_manifest()
         if (snapshot := found.manifest.snapshot_for(time)) is not None:
+            damaged = set() if damaged is None else damaged
+            for each in (snapshot, *found.manifest.fallbacks_for(time)):
+                try:
+                    contents = await self.contents_from(found.manifest, each, time)
+                except ArchiveDamagedError as error:
+                    damaged.add(error.name)
+                    continue
+                if damaged.isdisjoint(run.name for run in contents.runs):
+                    return contents
             return await self.contents_from(found.manifest, snapshot, time)
         for name in await names_in(self.store, self.backups, names.BACKUP):  # a record of 288832b names no manifest
             if name.startswith(f"{time:014d}-"):

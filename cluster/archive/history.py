@@ -11,11 +11,13 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
-from trizone.cluster.archive.encoding import CHANGES, ITEMS, Block, ChangeRow, ItemRow
+from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
 from trizone.cluster.archive.manifest import Contents, Period, Run
+from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
+from trizone.dynamo.keys import next_key
 
 RANGE_BYTES = 16 << 20
 PAGE_BYTES: Final = 256 << 10
@@ -43,6 +45,26 @@ class NetChange(NamedTuple):
 
 
 _Record = TypeVar("_Record", PastItem, NetChange)
+
+
+async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
+    """Pages of the table at the end of the period. Raises as `items_at` does.
+
+    After damage it goes on with a new manifest, which names merged runs, and with an earlier snapshot if that helps.
+    """
+    damaged: set[str] = set()
+    while True:
+        contents = await folder.contents(source, damaged)
+        try:
+            async for page in items_at(folder, contents, keys):
+                keys = KeyRange(next_key(page[-1].key), keys.high)
+                yield page
+        except ArchiveDamagedError as error:
+            if error.name in damaged:
+                raise
+            damaged.add(error.name)
+        else:
+            return
 
 
 async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:

@@ -146,6 +146,11 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
         at = bisect_right(self.snapshots, time, key=lambda each: each.first) - 1
         return self.snapshots[at] if at >= 0 and time <= min(self.snapshots[at].until, self.latest) else None
 
+    def fallbacks_for(self, time: int) -> list[TableSnapshot]:
+        """The snapshots before `snapshot_for` whose changes reach this time without a gap, newest first."""
+        earlier = self.snapshots[: max(0, bisect_right(self.snapshots, time, key=lambda each: each.first) - 1)]
+        return [each for each in reversed(earlier) if self.covers(Period(each.first, time))]
+
     def covers(self, period: Period) -> bool:
         """Whether it can restore every time of the period."""
         time = period.first

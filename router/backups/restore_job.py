@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.history import items_at
-from trizone.cluster.archive.manifest import Contents
+from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
@@ -54,27 +53,20 @@ async def run_restore(run: JobRun) -> None:
 
 
 async def _fill(run: JobRun, table: Table, source: ArchivedPeriod) -> None:
-    """Another cluster does not know that its folder is read, and may merge objects. Its new manifest names them."""
-    folder, missing = folder_of(run.context, source), ""
-    while True:
-        try:
-            contents = await folder.contents(source)
-            written = await _write_items(run, table, folder, contents)
-        except ArchiveDamagedError as error:
-            if error.name == missing:
-                raise
-            missing = error.name
-        except CorruptItem as error:
-            raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
-        else:
-            return await _check_count(run.context, table, written if contents.items is None else contents.items)
+    folder = folder_of(run.context, source)
+    try:
+        counted = (await folder.contents(source)).items
+        written = await _write_items(run, table, folder, source)
+    except CorruptItem as error:
+        raise JobFailedError(ArchiveDamagedError.code, f"An archived item is damaged: {error}") from None
+    await _check_count(run.context, table, written if counted is None else counted)
 
 
-async def _write_items(run: JobRun, table: Table, folder: TableFolder, contents: Contents) -> int | None:
+async def _write_items(run: JobRun, table: Table, folder: TableFolder, source: ArchivedPeriod) -> int | None:
     """Returns how many items the job has written; None if a router of release 288832b has written some."""
     restore, keys = run.job.details(Restore), KeyRange(run.checkpoint or ALL_KEYS.low, ALL_KEYS.high)
     is_counted, written = restore.written[0] == run.checkpoint, restore.written[1]
-    async with read_ahead(items_at(folder, contents, keys)) as pages:
+    async with read_ahead(items_of(folder, source, keys)) as pages:
         async for page in pages:
             rejected = await write_all(run.context, table, [BulkWrite(key, body, size) for key, size, body in page])
             if rejected:

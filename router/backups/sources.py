@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 import orjson
 
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.history import NetChange, changes_in, items_at
+from trizone.cluster.archive.history import NetChange, changes_in, items_of
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.wire import storage_pb2
@@ -41,7 +41,7 @@ class ArchivedRecords:
 
     async def items(self, position: bytes) -> AsyncIterator[RecordPage]:
         """The items at the end of the period."""
-        async for page in items_at(self._folder, await self._folder.contents(self._source), self._keys(position)):
+        async for page in items_of(self._folder, self._source, self._keys(position)):
             records = [self._projected(item.body) for item in page if self._passes(item.body)]
             yield RecordPage(records, sum(item.size for item in page), next_key(key := page[-1].key), fraction_at(key))
 

@@ -15,7 +15,7 @@ from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.manifest import TableManifest
+from trizone.cluster.archive.manifest import TableManifest, TableSnapshot
 from trizone.cluster.archive.records import BACKUPS, Fork
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
@@ -114,3 +114,39 @@ def test_each_lost_backup_manifest_keeps_its_objects():
             assert await archived_items(copy.world.store, source) == items
 
     run(story)
+
+
+async def take_two_snapshots(copy):
+    """Returns the folder and its manifest."""
+    await copy.note_moment()
+    for days in (6, 0, 0):
+        await copy.write()
+        await copy.note_moment()
+        copy.world.clock.skew += days * DAY_S
+    await asyncio.sleep(2)
+    manifest = await folder_of(copy).manifest()
+    assert len(manifest.snapshots) == 2
+    return folder_of(copy), manifest
+
+
+@pytest.mark.parametrize("lost", ["run", "list"])
+def test_an_earlier_snapshot_stands_in_for_a_damaged_one(lost):
+    async def story(copy, objects):
+        folder, manifest = await take_two_snapshots(copy)
+        snapshot, store = manifest.snapshots[-1], copy.world.store
+        del objects[key := folder.data + ((await folder.runs(snapshot))[-1] if lost == "run" else snapshot).name]
+        past = TablePast(store, folder.root, copy.topology.table_named(TABLE), {}, None)
+        source, problem = await past.choose(read_data=True)
+        assert (source.period.last, problem) == (manifest.latest, "")
+        report = await ArchiveCheck(store, read_data=True).verify()
+        assert ({each.restorable for each in report.findings}, list(report.damage)) == ({"yes"}, [key])
+        latest = {"SourceTableName": TABLE, "UseLatestRestorableTime": True}
+        assert await copy.restored("RestoreTableToPointInTime", **latest) == copy.items
+
+    run(story)
+
+
+def test_a_snapshot_before_a_gap_stands_in_for_none():
+    spans = ((10, 19), (20, 30), (30, 40), (40, 50))
+    snapshots = tuple(TableSnapshot(str(first), 0, 0, first, first, until) for first, until in spans)
+    assert [each.name for each in TableManifest(snapshots).fallbacks_for(45)] == ["30", "20"]

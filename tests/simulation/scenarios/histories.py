@@ -27,7 +27,7 @@ from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
-from trizone.cluster.archive.history import items_at
+from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.names import OBJECT
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod
 from trizone.cluster.jobs import JOBS
@@ -48,7 +48,7 @@ async def archived_items(store, source):
     """The versions by key that the archive holds for a source, or the error's text."""
     try:
         folder = TableFolder(store, source.root, source.table)
-        pages = [page async for page in items_at(folder, await folder.contents(source), ALL_KEYS)]
+        pages = [page async for page in items_of(folder, source, ALL_KEYS)]
     except ObjectStoreError as error:
         return str(error)
     return versions(orjson.loads(item.body) for page in pages for item in page)
