@@ -20,7 +20,7 @@ from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import COPY_AGAIN_S, RETIRED_CATALOGS, CatalogCopy, copy_of, latest_keys
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import names_in
-from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot, ReadingJob, new_root_name
+from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, ReadingJob, new_root_name
 from trizone.cluster.features import Feature
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
@@ -176,6 +176,15 @@ class Archiver:
             name = f"Deleted table {table_id}" if table is None else f"Table {table.name}"
             yield from (f"{name}: {problem}" for problem in each.problems())
         yield from self._failed_jobs()
+        yield from self._moved_backups()
+
+    def _moved_backups(self) -> Iterator[str]:
+        for key, backup in BACKUPS.all(self._context.control.topology.records).items():
+            if backup.lost_s > 0 and self._context.clock.wall() - backup.created - backup.lost_s < 7 * REPORTED_S:
+                yield (
+                    f"The system backup {key} lacks the last {backup.lost_s:.3f} s before its table's deletion, "
+                    "because objects in the archive were damaged"
+                )
 
     def _fork_report(self) -> Iterator[str]:
         root = ROOTS.get(self._context.control.topology.records, OWN)

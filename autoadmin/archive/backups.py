@@ -17,6 +17,7 @@ from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.autoadmin.record_changes import with_records
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive import names
+from trizone.cluster.archive.check import DAMAGED, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
 from trizone.cluster.archive.history import PastItem, items_at
@@ -127,7 +128,8 @@ class BackupKeeper:
         saved = self._writer.saved
         is_followed = bool(saved.cursors) and saved.origin <= time
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
-        for snapshot in filter(None, (saved.snapshot_for(time), *later)):
+        earlier = [] if is_followed else saved.fallbacks_for(time)
+        for snapshot in filter(None, (saved.snapshot_for(time), *later, *earlier)):
             if snapshot.name in self._miscounted:
                 continue
             try:
@@ -141,10 +143,20 @@ class BackupKeeper:
         saved = self._writer.saved
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
+        system = {key: backup for key, backup in backups.items() if backup.expires}
+        if system and (intact := await self._last_intact(time)) is not None:
+            await self._change({key: backup.moved_to(intact) for key, backup in system.items()})
+            return True
         for key in backups:
             self._fail(key, "cannot be finished, because objects that it needs are damaged")
         await self._change({key: None for key, backup in backups.items() if not backup.expires})
         return True
+
+    async def _last_intact(self, time: int) -> ArchivedPeriod | None:
+        """The last moment before `time` that avoids the known damage, if damage rules out `time`."""
+        check = TableCheck(self._folder, read_data=False)
+        check.damage = {self._folder.data + name: DAMAGED for name in self._writer.saved.damaged}
+        return await check.last_intact_before(time)
 
     async def _copy_inherited(self, reading: _Reading) -> bool:
         """Returns whether this history's folder has all runs."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -19,6 +18,7 @@ from trizone.cluster.archive.records import (
     DELETED_BACKUPS,
     OWN,
     ROOTS,
+    SYSTEM_BACKUP_S,
     ArchivedPeriod,
     ArchiveRoot,
     Backup,
@@ -30,8 +30,6 @@ from trizone.cluster.features import Feature
 from trizone.cluster.jobs import JOBS
 from trizone.cluster.topology import CatalogTable, Topology
 from trizone.dynamo.table import Table
-
-SYSTEM_BACKUP_S: Final = 35 * 86_400
 
 
 @dataclass
@@ -97,8 +95,8 @@ def _add_backups(needs: defaultdict[int, Needs], topology: Topology, root: Archi
         if (source := backup.source) is None or not backup.is_of(root):
             continue
         own = needs[source.table]
-        if not backup.available:
-            own.periods.append(Period(source.period.first, FOREVER))  # it may have to use a later snapshot
+        if not backup.available:  # it may have to use a later snapshot, or an earlier one if the table is gone
+            own.periods.append(Period(0 if backup.expires else source.period.first, FOREVER))
         elif source.backup and source.root == root.name:
             own.listed.add(source.backup)
         else:

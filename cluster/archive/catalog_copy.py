@@ -38,14 +38,14 @@ class CatalogCopy(msgspec.Struct, frozen=True):
 
 
 def copy_of(topology: Topology, time: float, region: str = "") -> CatalogCopy:
-    """The catalog without tables and backups that are still being created."""
+    """The catalog without tables and backups that are still being created, but with all system backups."""
     root, tables = ROOTS.get(topology.records, OWN), (record.table for record in topology.tables.values())
     return CatalogCopy(
         "" if root is None else root.name,
         time,
         tuple(table for table in tables if table.name and table.status != "CREATING" and not table.loading),
         tuple(record.user for record in topology.users.values()),
-        {key: backup for key, backup in BACKUPS.all(topology.records).items() if backup.available},
+        {key: backup for key, backup in BACKUPS.all(topology.records).items() if backup.available or backup.expires},
         region=region,
     )
 

@@ -72,6 +72,12 @@ class TableCheck:
             damage = self.damage
         return found, periods
 
+    async def last_intact_before(self, time: int) -> ArchivedPeriod | None:
+        """The last moment that the manifest can restore, if that is earlier than `time`."""
+        _, periods = await self.periods(Period(0, time), last_only=True)
+        last = periods[-1].last if periods else time
+        return ArchivedPeriod.at(self.folder.root, self.folder.table, last) if last < time else None
+
     async def check_manifests(self) -> None:
         """Note the damage to the table's manifests, also if another one makes up for it."""
         folder = self.folder

@@ -14,6 +14,7 @@ from trizone.dynamo.table import Index, Table, Throughput
 
 RESTORE: Final = "restore"
 """The kind of a restore's job."""
+SYSTEM_BACKUP_S: Final = 35 * 86_400
 OWN: Final = "own"
 """The id of the only `ArchiveRoot`."""
 
@@ -84,6 +85,15 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether `items` is the storage nodes' count at exactly its moment."""
     foreign: bool = False
     """A cluster restore has listed it here. It stays in the other cluster's folder."""
+
+    @property
+    def lost_s(self) -> float:
+        """By how much damage has moved a system backup ahead of its table's deletion."""
+        return round(self.expires - SYSTEM_BACKUP_S - self.created, 3) if self.expires else 0.0
+
+    def moved_to(self, source: ArchivedPeriod) -> Backup:
+        """An unfinished system backup at an earlier moment."""
+        return replace(self, source=source, created=source.period.last / 1000, exact=False)
 
     def is_of(self, root: ArchiveRoot) -> bool:
         """Whether this history has made it, or inherits it."""

@@ -46,7 +46,7 @@ class OtherRegion:
             async for _ in self._looks():
                 _, location, copies = await self._copies()
                 found = next((copy.backups[backup_id] for copy in copies if backup_id in copy.backups), None)
-                if found is not None and found.source is not None:
+                if found is not None and found.available and found.source is not None:
                     return replace(found, source=replace(found.source, region=location))
                 if not copies:
                     break

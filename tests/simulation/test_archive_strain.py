@@ -10,6 +10,7 @@ import pytest
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.simulation.test_archive_damage import DAY_S, problems, restored, run
+from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.forks import inherited_manifest
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
@@ -150,3 +151,38 @@ def test_a_snapshot_before_a_gap_stands_in_for_none():
     spans = ((10, 19), (20, 30), (30, 40), (40, 50))
     snapshots = tuple(TableSnapshot(str(first), 0, 0, first, first, until) for first, until in spans)
     assert [each.name for each in TableManifest(snapshots).fallbacks_for(45)] == ["30", "20"]
+
+
+@pytest.mark.parametrize("lost", ["last changes", "last snapshot", "all"])
+def test_a_damaged_system_backup_gets_the_last_intact_time(monkeypatch, lost):
+    monkeypatch.setattr("trizone.autoadmin.archive.upkeep.QUICK_CHECK_BYTES", 0)
+    monkeypatch.setattr("trizone.autoadmin.archive.writer.runs_to_merge", lambda _: 0)
+
+    async def story(copy, objects):
+        folder, manifest = await take_two_snapshots(copy)
+        store, expected = copy.world.store, dict(copy.items)
+        if lost == "last changes":
+            await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "lost"}, "version": {"N": "1"}})
+            await copy.note_moment()
+            runs = (await folder.manifest()).runs[-1:]
+        else:
+            runs = [(await folder.runs(each))[0] for each in manifest.snapshots[lost == "last snapshot" :]]
+        objects |= {folder.data + each.name: b"x" for each in runs}
+        with monkeypatch.context() as patched:
+            patched.setattr(BackupKeeper, "_due", lambda *_: {})
+            await copy.call("DeleteTable", TableName=TABLE)
+            await asyncio.sleep(2)
+            for catalog in (None, copy_of(copy.topology, 0)):
+                report = await ArchiveCheck(store, read_data=True).verify(catalog)
+                found = [each.restorable for each in report.findings if each.kind == "backup"]
+                assert (found, report.is_clean) == (["yes" if lost == "last snapshot" else "no"], False)
+            (unfinished,) = (await backups_of(store, await read_latest(store, folder.root))).values()
+            source, _ = await backup_choice(store, unfinished)
+            assert source is None if lost == "all" else await archived_items(store, source) == expected
+        await asyncio.sleep(4)
+        (shown,) = (await copy.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
+        assert shown["BackupStatus"] == ("CREATING" if lost == "all" else "AVAILABLE")
+        assert ("before its table's deletion" in problems(copy)) == (lost == "last changes")
+        assert lost == "all" or await restored(copy, [shown["BackupArn"]]) == expected
+
+    run(story)

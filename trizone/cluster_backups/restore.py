@@ -193,12 +193,14 @@ async def _add_backups(admin: AdminConnection, store: ObjectStore, backups: dict
     for key, backup in backups.items():
         if key in listed:
             continue
-        if (source := (await backup_choice(store, backup)).source) is None:
+        source, damage = await backup_choice(store, backup)
+        if source is None:
             print(f"backup {key}: not listed, because the archive does not hold all of it")
-        else:
-            await admin.records.change(
-                BACKUPS, key, partial(_unless_stored, replace(backup, foreign=source.root != own))
-            )
+            continue
+        if damage:
+            print(f"backup {key}: listed as of {exact_time(source.period.last)}, because {damage}")
+        new = replace(backup.moved_to(source) if damage else backup, available=True, foreign=source.root != own)
+        await admin.records.change(BACKUPS, key, partial(_unless_stored, new))
 
 
 def _unless_stored(new: T, stored: T | None) -> T:

@@ -46,12 +46,14 @@ async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]
 
 
 async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
-    """A backup, if its objects exist."""
+    """A backup, if its objects exist. An unfinished system backup may go back to its last intact time."""
     assert backup.source is not None
     check = TableCheck(TableFolder(store, backup.source.root, backup.source.table), read_data=False)
     with contextlib.suppress(NotArchivedError):
         if await check.is_restorable(backup.source):
             return Choice(backup.source)
+    if not backup.available and (intact := await check.last_intact_before(_moment(backup.source))):
+        return Choice(intact, _cause(check))
     return Choice(None, _cause(check) or NOTHING)
 
 
