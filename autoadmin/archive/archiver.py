@@ -147,7 +147,9 @@ class Archiver:
         is_due = last is None or now - last.time > COPY_AGAIN_S
         if is_due or topology.at != self._copied_at:
             copy = copy_of(topology, now, context.settings.region)
-            if last is None or is_due or replace(copy, time=last.time) != last:
+            if has_changed := last is None or replace(copy, time=last.time) != last:
+                await claim.renew()  # a cluster that goes back to an earlier catalog then forks before it writes here
+            if has_changed or is_due:
                 document = encode_document(copy)
                 for key in latest_keys(claim.root):
                     await claim.put(key, document)

@@ -186,3 +186,25 @@ def test_a_damaged_system_backup_gets_the_last_intact_time(monkeypatch, lost):
         assert lost == "all" or await restored(copy, [shown["BackupArn"]]) == expected
 
     run(story)
+
+
+def test_a_rollback_to_a_running_cluster_spares_the_discarded_latest_state():
+    async def story(original, objects):
+        await original.note_moment()
+        await asyncio.sleep(3)
+        copy, root = ClusterCopy(original.world, "copy", original), original.root.name
+        await original.call("CreateTable", **table_request("later"))
+        await original.write()
+        await asyncio.sleep(3)
+        await original.stop()
+        before = [objects[key] for key in latest_keys(root)]
+        try:
+            await copy.start()
+            await copy.until(lambda: copy.root.name != root, "fork")
+            await asyncio.sleep(2)
+        finally:
+            await copy.cluster.close()
+        assert [objects[key] for key in latest_keys(root)] == before
+        assert {table.name for table in (await read_latest(copy.world.store, root)).tables} == {TABLE, "later"}
+
+    run(story)
