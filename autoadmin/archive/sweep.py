@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from trizone.autoadmin.archive.backup_runs import BackupRuns
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.writer import TableWriter
@@ -46,6 +47,7 @@ class Sweeper:
         self._writer = writer
         self._folder = writer.folder
         self._context = context
+        self._backups = BackupRuns(writer.folder)
         self._clock = context.clock
         self._due_at: float | None = None
         self._oldest_retired: int | None = None
@@ -62,8 +64,8 @@ class Sweeper:
 
     @property
     def is_busy(self) -> bool:
-        """Whether it is deleting."""
-        return bool(self._garbage)
+        """Whether it is deleting, or reading the backups' manifests."""
+        return bool(self._garbage or self._backups.unread)
 
     def soon(self) -> None:
         """Sweep in the next step."""
@@ -85,7 +87,9 @@ class Sweeper:
         """Do what is due. `in_use` are the runs of work in progress. A job may hold an older manifest."""
         is_due = self._due_at is not None and self._due_at <= self._clock.boottime()
         has_expired = self._oldest_retired is not None and self._has_expired(self._oldest_retired)
-        if (is_due or has_expired) and not (self._garbage or needs.is_read):
+        if not (is_due or has_expired) or self._garbage or needs.is_read:
+            self._backups.unread.clear()
+        elif await self._backups.read_ahead(self._writer.saved.damaged):
             await self._find_garbage(needs, {run.name for run in in_use})
         if self._garbage:
             await self._writer.claim.check(fresh=True)
@@ -154,17 +158,15 @@ class Sweeper:
         return kept
 
     async def _add_backups(self, named: _Named, needs: Needs, deleted: set[str]) -> None:
-        folder, unreadable = self._folder, set[str]()
-        for name in sorted({*await names_in(folder.store, folder.backups, names.BACKUP), *needs.listed}):
+        backups, unreadable = self._backups, set[str]()
+        for name in sorted({*await backups.stored(self._writer.saved.damaged), *needs.listed}):
             (objects := named.retired if name in deleted else named.needed).add(name)
-            try:
-                runs = (await folder.backup(name)).contents.runs
-            except ArchiveDamagedError:
+            if (runs := await backups.of(name)) is None:
                 unreadable.add(name)
                 continue
-            objects.update(run.name for run in runs)
+            objects.update(runs)
             if name not in deleted:
-                named.backup_sizes |= {run.name: run.size for run in runs}
+                named.backup_sizes |= {run: backups.sizes[run] for run in runs}
         self.missing_backups = unreadable & needs.listed
         named.unknown |= unreadable - deleted
 

@@ -208,3 +208,31 @@ def test_a_rollback_to_a_running_cluster_spares_the_discarded_latest_state():
         assert {table.name for table in (await read_latest(copy.world.store, root)).tables} == {TABLE, "later"}
 
     run(story)
+
+
+def test_sweeps_read_each_backup_manifest_once_and_notice_damage(monkeypatch):
+    monkeypatch.setattr("trizone.autoadmin.archive.backup_runs.READS_PER_STEP", 2)
+
+    async def story(copy, objects):
+        async def count(key):
+            reads.extend([key] if "/backups/" in key else [])
+
+        async def sweep():
+            copy.cluster.auto_admin.service.archive._archiver.tables[folder_of(copy).table]._sweeper.soon()
+            await asyncio.sleep(2)
+
+        reads = []
+        await copy.note_moment()
+        for _ in range(5):
+            await copy.back_up()
+        await copy.fail_over(lambda: watch(copy.world.store, "get", count))
+        await asyncio.sleep(3)
+        await sweep()
+        reads.clear()
+        await sweep()
+        assert (reads, problems(copy)) == ([], "")
+        objects[min(key for key in objects if "/backups/" in key)] = b"x"
+        await sweep()
+        assert (len(set(reads)), "lacks some of its backups" in problems(copy)) == (1, True)
+
+    run(story)

@@ -1,0 +1,57 @@
+"""Remembers which runs each of a table's backups names, so that a sweep reads only new manifests."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Collection
+from typing import Final
+
+from trizone.cluster.archive import names
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.folder import TableFolder
+
+READS_PER_STEP: Final = 16
+
+
+class BackupRuns:
+    """Every coroutine raises ObjectStoreError. `sizes` is by the name of a run."""
+
+    def __init__(self, folder: TableFolder) -> None:
+        self._folder = folder
+        self._etags: dict[str, str] = {}
+        self._runs: dict[str, tuple[str, ...]] = {}
+        self.sizes: dict[str, int] = {}
+        self.unread: list[str] = []
+
+    async def stored(self, damaged: Collection[str]) -> list[str]:
+        """List the manifests, and forget those that are gone, replaced or `damaged`."""
+        prefix, before = self._folder.backups, self._etags
+        listed = {each.key.removeprefix(prefix): each.etag async for each in self._folder.store.list(prefix)}
+        self._etags = {name: etag for name, etag in listed.items() if names.BACKUP.fullmatch(name)}
+        same = {name for name, etag in self._etags.items() if before.get(name) == etag and name not in damaged}
+        if not same >= self._runs.keys():
+            self._runs = {name: runs for name, runs in self._runs.items() if name in same}
+            self.sizes = {run: self.sizes[run] for runs in self._runs.values() for run in runs}
+        return list(self._etags)
+
+    async def read_ahead(self, damaged: Collection[str]) -> bool:
+        """Read a few new manifests. Returns whether that was all."""
+        unread = self.unread or [name for name in await self.stored(damaged) if name not in self._runs]
+        self.unread = []
+        for result in await asyncio.gather(*map(self.of, unread[:READS_PER_STEP]), return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+        self.unread = unread[READS_PER_STEP:]
+        return not self.unread
+
+    async def of(self, backup: str) -> tuple[str, ...] | None:
+        """The names of a backup's runs; None if its manifest is unreadable."""
+        if backup not in self._runs:
+            try:
+                runs = (await self._folder.backup(backup)).contents.runs
+            except ArchiveDamagedError:
+                return None
+            self._runs[backup] = tuple(sys.intern(run.name) for run in runs)  # backups share most of their runs
+            self.sizes |= {sys.intern(run.name): run.size for run in runs}
+        return self._runs[backup]
