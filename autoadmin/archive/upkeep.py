@@ -20,6 +20,8 @@ from trizone.cluster.objects.store import StoreFullError
 GRACE_MS = 600_000
 """Times stay this long after they leave the window, for a restore that was just accepted."""
 QUICK_CHECK_BYTES = 32 << 20
+CHECKED_S = 600.0
+"""A request that comes this soon after the last one goes on with its check."""
 
 
 class Upkeep:
@@ -32,6 +34,8 @@ class Upkeep:
         self._unscrubbed: list[Run] = []
         self._uncopied: list[Run] = []
         self._examined: set[str] = set()
+        self._checked: set[str] = set()
+        self._checked_at = float("-inf")
 
     @property
     def is_busy(self) -> bool:
@@ -59,8 +63,14 @@ class Upkeep:
                 runs += (await self._writer.folder.contents_from(saved, snapshot, saved.through)).runs
             except ArchiveDamagedError as error:
                 await self._writer.record_damage(error.name)
+        is_recent = self._context.clock.boottime() - self._checked_at < CHECKED_S
+        self._checked &= {run.name for run in runs if is_recent}
         for run in runs if sum(run.size for run in runs) <= QUICK_CHECK_BYTES else ():
-            await self._verify(run)
+            if run.name not in self._checked:
+                async with self._writer.checking(run.name):
+                    verify_run(run, await self._writer.folder.get(run.name))
+                    self._checked.add(run.name)
+                self._checked_at = self._context.clock.boottime()
 
     async def _prune(self, needs: Needs) -> None:
         saved, wanted = self._writer.saved, list(needs.periods)

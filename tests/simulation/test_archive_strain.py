@@ -236,3 +236,23 @@ def test_sweeps_read_each_backup_manifest_once_and_notice_damage(monkeypatch):
         assert (len(set(reads)), "lacks some of its backups" in problems(copy)) == (1, True)
 
     run(story)
+
+
+@pytest.mark.parametrize("slow", ["pace", "store"])
+def test_a_table_in_a_slow_archive_can_be_deleted(monkeypatch, slow):
+    monkeypatch.setattr("tests.simulation.client.PATIENCE", (30, 30))
+
+    async def story(copy, objects):
+        async def delay(key):
+            await asyncio.sleep(9 if key == first else 0)
+
+        await copy.note_moment()
+        first = min(key for key in objects if "/data/" in key)
+        if slow == "pace":
+            context_of(copy)._pace.bytes_per_second = 1
+        else:
+            watch(copy.world.store, "get", delay)
+            assert (await copy.client.call("DeleteTable", {"TableName": TABLE})).error == "ResourceInUseException"
+        assert not (await copy.client.call("DeleteTable", {"TableName": TABLE})).error
+
+    run(story)
