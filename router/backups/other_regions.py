@@ -8,11 +8,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from trizone.cluster.archive.catalog_copy import COPY_AGAIN_S, CatalogCopy, latest_roots, read_latest
+from trizone.cluster.archive.catalog_copy import CatalogCopy, latest_roots, read_latest
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
@@ -33,6 +33,14 @@ def check_encryption(body: dict[str, Any]) -> None:
         raise validation("Invalid Request: sseSpecificationOverride must be provided for cross-region restores")
 
 
+class _History(NamedTuple):
+    """`location` names its archive in a source."""
+
+    store: ObjectStore
+    location: str
+    copy: CatalogCopy
+
+
 class OtherRegion:
     """Reads this cluster's archive, and the one in `region_archives`. Every coroutine raises ApiError."""
 
@@ -44,11 +52,10 @@ class OtherRegion:
         """A finished backup, with a source that this region can read."""
         with self._reading():
             async for _ in self._looks():
-                _, location, copies = await self._copies()
-                found = next((copy.backups[backup_id] for copy in copies if backup_id in copy.backups), None)
-                if found is not None and found.available and found.source is not None:
-                    return replace(found, source=replace(found.source, region=location))
-                if not copies:
+                for _store, location, copy in (histories := await self._histories()):
+                    if (found := copy.backups.get(backup_id)) and found.available and found.source is not None:
+                        return replace(found, source=replace(found.source, region=location))
+                if not histories:
                     break
         return None
 
@@ -57,45 +64,47 @@ class OtherRegion:
         table, window, wanted = None, None, min(time or float("inf"), self._context.clock.wall())
         with self._reading():
             async for _ in self._looks():
-                store, location, copies = await self._copies()
-                if store is None:
+                if not (histories := await self._histories()):
                     raise validation(f"1 validation error detected: Invalid AWS region in '{arn}'")
-                for root, table in self._tables_named(name, copies):
-                    period = (await TableFolder(store, root, table.id).manifest()).window(table.recovery_days)
-                    window = period and ArchivedPeriod(root, table.id, period, region=location)
+                for (store, location, copy), table in self._tables_named(name, histories):
+                    period = (await TableFolder(store, copy.root, table.id).manifest()).window(table.recovery_days)
+                    window = period and ArchivedPeriod(copy.root, table.id, period, region=location)
                 if window is not None and window.period.last >= int(wanted * 1000):
                     break
         if table is None:
             raise ApiError("TableNotFoundException", f"Table not found: {arn}")
         return table, window
 
-    def _tables_named(self, name: str, copies: list[CatalogCopy]) -> list[tuple[str, Table]]:
-        """At most one. A cluster that has stopped writing its copy was replaced by the one that still does."""
-        current = [copy for copy in copies if copies[0].time - copy.time < 2 * COPY_AGAIN_S]
-        found = [(copy.root, table) for copy in current for table in copy.tables if table.name == name]
+    def _tables_named(self, name: str, histories: list[_History]) -> list[tuple[_History, Table]]:
+        """At most one. Nothing in the archive tells a test copy from its original, which may be down."""
+        found = [(each, table) for each in histories for table in each.copy.tables if table.name == name]
         if len(found) > 1:
             raise validation(
-                f"Several clusters of {self._region} have a table {name} in the archive "
-                f"({', '.join(root for root, _ in found)}): restore one of its backups instead"
+                f"Several histories of {self._region} have a table {name} in the archive "
+                f"({', '.join(sorted(each.copy.root for each, _ in found))}): restore one of its backups instead, or "
+                "delete the histories that are no longer needed"
             )
         return found
 
-    async def _copies(self) -> tuple[ObjectStore | None, str, list[CatalogCopy]]:
-        """The archive that has the region, its name for a source, and the region's catalogs, newest first."""
-        storage, found = self._context.storage, []
+    async def _histories(self) -> list[_History]:
+        """Those of the region in both archives, newest first."""
+        storage, found = self._context.storage, list[_History]()
         for location in ("", self._region):
             if storage is not None and (store := storage.archive_of(location)) is not None:
-                found += [(store, location, copies)] if (copies := await self._copies_in(store)) else []
+                found += [_History(store, location, copy) for copy in await self._copies_in(store)]
         if found and not self._context.catalog.topology.enabled(Feature.ARCHIVE_HISTORIES):
             raise unavailable("Restores from another region need the new version on every process")
-        return max(found, key=lambda each: each[2][0].time) if found else (None, "", [])
+        newest: dict[str, _History] = {}
+        for each in sorted(found, key=lambda each: -each.copy.time):
+            newest.setdefault(each.copy.root, each)
+        return list(newest.values())
 
     async def _copies_in(self, store: ObjectStore) -> list[CatalogCopy]:
         copies = []
         for root in await latest_roots(store):
             with contextlib.suppress(ArchiveDamagedError):
                 copies.append(await read_latest(store, root))
-        return sorted((copy for copy in copies if copy.region == self._region), key=lambda copy: -copy.time)
+        return [copy for copy in copies if copy.region == self._region]
 
     async def _looks(self) -> AsyncIterator[None]:
         for number in range(int(CATCH_UP_S / POLL_S) + 1):

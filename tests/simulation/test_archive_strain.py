@@ -6,6 +6,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
@@ -22,6 +23,8 @@ from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster_backups.sources import TablePast, backup_choice, backups_of
 from trizone.cluster_backups.verify import ArchiveCheck
+from trizone.dynamo.errors import ApiError
+from trizone.router.backups.other_regions import OtherRegion
 
 
 def folder_of(copy):
@@ -254,5 +257,25 @@ def test_a_table_in_a_slow_archive_can_be_deleted(monkeypatch, slow):
             watch(copy.world.store, "get", delay)
             assert (await copy.client.call("DeleteTable", {"TableName": TABLE})).error == "ResourceInUseException"
         assert not (await copy.client.call("DeleteTable", {"TableName": TABLE})).error
+
+    run(story)
+
+
+@pytest.mark.parametrize("archive", ["shared", "own"])
+def test_a_restore_from_another_region_never_chooses_between_histories(archive):
+    async def story(copy, _):
+        async def add(store, root, time):
+            await store.put(latest_keys(root)[0], encode_document(replace(catalog, root=root, time=time)))
+
+        await copy.note_moment()
+        catalog, stores = copy_of(copy.topology, 0, "far"), {"": MemoryObjectStore(), "far": MemoryObjectStore()}
+        storage = SimpleNamespace(archive_of=stores.get)
+        region = OtherRegion("far", SimpleNamespace(storage=storage, catalog=copy, clock=copy.world.clock))
+        for store in stores.values():
+            await add(store, "original", 0)
+        assert (await region.window("arn", TABLE, None))[0].name == TABLE
+        await add(stores["" if archive == "shared" else "far"], "test-copy", DAY_S)
+        with pytest.raises(ApiError, match="original, test-copy"):
+            await region.window("arn", TABLE, None)
 
     run(story)
