@@ -18,11 +18,11 @@ from trizone.cluster.archive.catalog_copy import (
     read_catalog,
 )
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
-from trizone.cluster.archive.folder import TableFolder, decode_manifest, names_in
+from trizone.cluster.archive.folder import LISTINGS_MAX, TableFolder, decode_manifest, names_in
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.names import Retired
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, Fork, new_root_name
-from trizone.cluster.objects.store import NoSuchKeyError
+from trizone.cluster.objects.store import NoSuchKeyError, StoreUnavailableError
 from trizone.cluster.topology import Topology
 
 
@@ -39,18 +39,26 @@ def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: by
 async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:
     """The last manifest that this history wrote before it forked, if that still exists. Raises ObjectStoreError."""
     for parent in claim.fork.parents if claim.fork and table < claim.fork.next_table else ():
-        folder = TableFolder(claim.store, parent, table)
+        if (found := await _last_own_manifest(claim, TableFolder(claim.store, parent, table))) is not None:
+            cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
+            return replace(found, cursors=cursors, inherited=True)
+    return TableManifest()
+
+
+async def _last_own_manifest(claim: FolderClaim, folder: TableFolder) -> TableManifest | None:
+    """The parent may replace or retire a manifest between the listing and the read."""
+    for _ in range(LISTINGS_MAX):
         stored = [
             (name, folder.manifests + name) for name in await names_in(claim.store, folder.manifests, names.OBJECT)
         ]
         stored += [(each.name, f"{folder.retired}{each}") for each in await folder.retirements()]
-        for name, key in sorted(stored, reverse=True):
-            if names.OBJECT.fullmatch(name) and claim.inherits(name):
-                with contextlib.suppress(ArchiveDamagedError, NoSuchKeyError):
-                    found = decode_manifest(key, name, await claim.store.get(key))
-                    cursors = {key: replace(cursor, inherited=True) for key, cursor in found.cursors.items()}
-                    return replace(found, cursors=cursors, inherited=True)
-    return TableManifest()
+        with contextlib.suppress(NoSuchKeyError):
+            for name, key in sorted(stored, reverse=True):
+                if names.OBJECT.fullmatch(name) and claim.inherits(name):
+                    with contextlib.suppress(ArchiveDamagedError):
+                        return decode_manifest(key, name, await claim.store.get(key))
+            return None
+    raise StoreUnavailableError(f"The manifest in {folder.manifests} is replaced faster than it can be read")
 
 
 async def inherit_cluster_backups(claim: FolderClaim, topology: Topology) -> None:

@@ -279,3 +279,17 @@ def test_a_restore_from_another_region_never_chooses_between_histories(archive):
             await region.window("arn", TABLE, None)
 
     run(story)
+
+
+async def test_a_fork_finds_a_manifest_that_its_parent_retires_meanwhile():
+    async def retire(key):
+        if key == folder.manifests + name:
+            store.objects[f"{folder.retired}{names.Retired(1, name)}"] = store.objects.pop(key)
+
+    folder = TableFolder(store := MemoryObjectStore(), "parent", 7)
+    for number in (1, 2):
+        name = names.object_name(names.claim_name((1, 1), bytes(4)), number, 0)
+        await store.put(folder.manifests + name, encode_document(TableManifest(clock=number, name=name)))
+    watch(store, "get", retire)
+    claim = SimpleNamespace(store=store, fork=Fork(("parent",), 0, "", 8), inherits=lambda _: True)
+    assert (await inherited_manifest(claim, 7)).clock == 2
