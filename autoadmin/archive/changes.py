@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
+from collections.abc import Callable
 from typing import Final
 
 from msgspec.structs import replace
@@ -30,6 +31,8 @@ from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable
 
 READS_AT_ONCE: Final = 8
+HELD_BYTES: Final = 64 << 10
+"""More changes than this are worth an upload at once."""
 
 
 class GapError(Exception):
@@ -71,6 +74,11 @@ class ChangeCopy:
         return min((cursor.through for cursor in self._cursors.values()), default=0)
 
     @property
+    def holds_changes(self) -> bool:
+        """Whether it has read changes that wait for their upload."""
+        return bool(self._rows)
+
+    @property
     def cut(self) -> Cut:
         """The saved manifest's last time, with the nodes' counts. After a flush, the item count is of that time."""
         folder, time = self._writer.folder, self._writer.saved.through
@@ -96,17 +104,19 @@ class ChangeCopy:
         self._cursors, self._time = cursors, self._now() + 1
         await self._writer.save(replace(self._advanced(), origin=self._time))
 
-    async def copy(self, *, flush: bool) -> None:
+    async def copy(self, *, flush: bool, postpone: Callable[[], bool]) -> None:
         """Archive the changes so far. Raises ApiError after it has copied those of the partitions that answer.
 
         With `flush`, the saved `through` then includes every write acknowledged before this call: the second pass
-        raises it above the times that the first has assigned.
+        raises it above the times that the first has assigned. Without it, `postpone` can leave a few changes for the
+        next call.
         """
         self._late, self._is_flushed = None, False
         if (failure := await self._read_all()) is None and flush:
             self._late = Counter()
             failure = await self._read_all()
-        if flush or self._rows or self._cursors.keys() != self._writer.saved.cursors.keys():
+        is_urgent = flush or self._size >= HELD_BYTES or self._cursors.keys() != self._writer.saved.cursors.keys()
+        if is_urgent or (self._rows and (failure is not None or not postpone())):
             await self._save()
         if self._writer.spare.cursors and self._writer.spare.cursors.keys() != self._cursors.keys():
             await self._writer.settle()

@@ -17,6 +17,10 @@ from trizone.cluster.settings import AutoAdminSettings
 TABLES_AT_ONCE: Final = 8
 SLOW_TABLES_MAX: Final = 24
 SLOW_S: Final = 2.0
+UPLOADS_PER_SECOND = 18
+"""Of a few changes, over all tables. Each costs a run, a manifest and their checks, however small it is."""
+UPLOAD_WAIT_MAX_S: Final = 12.0
+"""Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
 SHORT_GRACE_S = 60.0
 SHORT_OF_SPACE_S: Final = 600.0
 """How long the archive counts as short of space after it has refused an object."""
@@ -75,12 +79,19 @@ class ArchiverContext:
         self.full_at = float("-inf")
         self.is_short_of_space = False
         self._yields = False
+        self._upload_at = float("-inf")
         self._pace = Pace(settings.archive_bytes_per_second, clock, asyncio.sleep, lambda: False, lambda: self._yields)
 
     async def pace(self, size: int, *, busy: bool = False) -> None:
         """Wait after so many bytes of bulk work; longer if they came from a node that is `busy` with clients."""
         self._yields = busy
         await self._pace.take(size)
+
+    def book_upload(self) -> float:
+        """The seconds until the turn of one small upload. A second's worth may go at once."""
+        now = self.clock.boottime()
+        self._upload_at = min(max(self._upload_at, now - 1) + 1 / UPLOADS_PER_SECOND, now + UPLOAD_WAIT_MAX_S)
+        return max(0.0, self._upload_at - now)
 
     def look_at_space(self) -> None:
         """Update `is_short_of_space`. A folder may be on the disk of a storage node."""

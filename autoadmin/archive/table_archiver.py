@@ -242,7 +242,16 @@ class TableArchiver:
 
     async def _copy(self, changes: ChangeCopy, *, flush: bool) -> None:
         runs, began = len(self.manifest.runs), self._context.clock.boottime()
-        await changes.copy(flush=flush)
+        has_waited = changes.holds_changes
+
+        def postpone() -> bool:
+            if wait_s := 0 if has_waited else self._context.book_upload():
+                self._changed_at, self._copy_at = began, self._context.clock.boottime() + wait_s
+            return wait_s > 0
+
+        await changes.copy(flush=flush, postpone=postpone)
+        if changes.holds_changes:
+            return
         self.through = changes.through
         is_idle = len(self.manifest.runs) == runs
         self._changed_at = self._changed_at if is_idle else began

@@ -46,7 +46,7 @@ def watch(store, method, before):
     setattr(store, method, watched)
 
 
-@pytest.mark.parametrize("disk", ["with links", "nearly full", "refusing copies"])
+@pytest.mark.parametrize("disk", ["with links", "nearly full", pytest.param("refusing copies", marks=pytest.mark.slow)])
 def test_a_fork_on_a_full_disk_keeps_its_backups(disk):
     async def story(original, objects):
         async def link(source, key):
@@ -133,7 +133,7 @@ async def take_two_snapshots(copy):
     return folder_of(copy), manifest
 
 
-@pytest.mark.parametrize("lost", ["run", "list"])
+@pytest.mark.parametrize("lost", ["run", pytest.param("list", marks=pytest.mark.slow)])
 def test_an_earlier_snapshot_stands_in_for_a_damaged_one(lost):
     async def story(copy, objects):
         folder, manifest = await take_two_snapshots(copy)
@@ -156,7 +156,9 @@ def test_a_snapshot_before_a_gap_stands_in_for_none():
     assert [each.name for each in TableManifest(snapshots).fallbacks_for(45)] == ["30", "20"]
 
 
-@pytest.mark.parametrize("lost", ["last changes", "last snapshot", "all"])
+@pytest.mark.parametrize(
+    "lost", ["last changes", *(pytest.param(each, marks=pytest.mark.slow) for each in ("last snapshot", "all"))]
+)
 def test_a_damaged_system_backup_gets_the_last_intact_time(monkeypatch, lost):
     monkeypatch.setattr("trizone.autoadmin.archive.upkeep.QUICK_CHECK_BYTES", 0)
     monkeypatch.setattr("trizone.autoadmin.archive.writer.runs_to_merge", lambda _: 0)
@@ -213,6 +215,7 @@ def test_a_rollback_to_a_running_cluster_spares_the_discarded_latest_state():
     run(story)
 
 
+@pytest.mark.slow
 def test_sweeps_read_each_backup_manifest_once_and_notice_damage(monkeypatch):
     monkeypatch.setattr("trizone.autoadmin.archive.backup_runs.READS_PER_STEP", 2)
 
@@ -241,7 +244,7 @@ def test_sweeps_read_each_backup_manifest_once_and_notice_damage(monkeypatch):
     run(story)
 
 
-@pytest.mark.parametrize("slow", ["pace", "store"])
+@pytest.mark.parametrize("slow", ["pace", pytest.param("store", marks=pytest.mark.slow)])
 def test_a_table_in_a_slow_archive_can_be_deleted(monkeypatch, slow):
     monkeypatch.setattr("tests.simulation.client.PATIENCE", (30, 30))
 
@@ -293,3 +296,37 @@ async def test_a_fork_finds_a_manifest_that_its_parent_retires_meanwhile():
     watch(store, "get", retire)
     claim = SimpleNamespace(store=store, fork=Fork(("parent",), 0, "", 8), inherits=lambda _: True)
     assert (await inherited_manifest(claim, 7)).clock == 2
+
+
+@pytest.mark.slow
+def test_busy_tables_take_turns_and_a_backup_does_not_wait(monkeypatch):
+    monkeypatch.setattr("trizone.autoadmin.archive.context.UPLOADS_PER_SECOND", 0.5)
+    monkeypatch.setattr("trizone.autoadmin.archive.writer.runs_to_merge", lambda _: 0)
+
+    async def story(copy, _):
+        async def count(key):
+            uploads.extend([key.split("/")[3]] if "/data/" in key else [])
+
+        await copy.note_moment()
+        uploads, lags, others, now = [], [], ("one", "two"), asyncio.get_running_loop().time
+        for name in others:
+            await copy.call("CreateTable", **table_request(name))
+            await copy.call("UpdateContinuousBackups", **recovery_request(name))
+        await asyncio.sleep(2)
+        watch(copy.world.store, "put", count)
+        for turn in range(15):
+            await copy.write()
+            for name in others:
+                await copy.call("PutItem", TableName=name, Item={"id": {"S": str(turn)}})
+            await asyncio.sleep(1)
+            lags.append(copy.cluster.auto_admin.service.archive.status().lag_seconds)
+        assert (len(set(uploads)), len(uploads) <= 9, 4 < max(lags) < 8) == (3, True, True), (uploads, lags)
+        for _ in range(2):
+            await copy.write()
+            began = now()
+            await copy.back_up()
+            assert now() - began < 1
+        for backup in copy.backups.values():
+            assert await restored(copy, backup) == backup[2]
+
+    run(story)
