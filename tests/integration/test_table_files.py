@@ -125,6 +125,31 @@ def test_an_export_is_checked_against_its_manifest(client, table, tmp_path, name
         assert "unfinished" in table("import", tmp_path)[1]
 
 
+def test_files_that_the_manifest_lacks_replace_no_exported_row(client, table, tmp_path, name):
+    def rows(*keys):
+        return "\n".join(json.dumps({"Item": {"pk": {"N": str(key)}, "stale": {"BOOL": True}}}) for key in keys)
+
+    table("export", exported := new_table(client, 2), tmp_path)
+    (file,), before = tmp_path.rglob("*.gz"), items(client, exported)
+    strays = [f"{'z' * 26}.json.gz", f"{'2' * 26}.json", f"copy of {file.name}", file.name.replace(".", " (1).", 1)]
+    for stray in strays:
+        file.with_name(stray).write_bytes(gzip.compress(rows(0, 1, 7).encode()))
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, output.count("the manifest does not list it"), items(client, name)) == (0, 4, before)
+    file.with_name("zz more.json").write_text(rows(1, 8))
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, "more.json: not part of the export" in output) == (0, True)
+    assert items(client, name) == [*before, json.loads(rows(8))["Item"]]
+
+
+def test_a_shortened_schema_file_is_called_broken(client, table, tmp_path, name):
+    table("export", new_table(client, 1), tmp_path)
+    next(tmp_path.rglob("table.json")).write_text('{"Table": {"Attr')
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, "table.json: skipped, because it is broken" in output) == (2, True)
+    assert table("import", tmp_path, "--name", name, "--key", "pk")[0] == 0
+
+
 def test_incremental_exports_are_applied_after_the_newest_full_one(client, table, tmp_path, name):
     def write(since, time, *records):
         async def source(_):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from base64 import b64encode
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -28,6 +29,7 @@ FORMATS: Final[dict[str, Format]] = {
     "ndjson": "DYNAMODB_JSON",
     "ion": "ION",
 }
+_EXPORTED_NAME: Final = re.compile(rf"[a-z2-7]{{{2 * NAME_LETTERS}}}")
 
 
 @dataclass
@@ -136,10 +138,12 @@ def _exports(root: Path, summaries: dict[Path, _Summary], name: str | None, sche
         )
     base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
     source, reached = Source(base.name, schema or _schema_in(base_folder, root)), base.export_time
+    for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
+        if source.schema is None and path.is_file():
+            warn(f"{path}: skipped, because it is broken: it has no KeySchema")
     if reached:
         _add_export(source, base_folder / FILES, base_folder / "data", base)
-        added = sorted(set(_files_in(base_folder / "data")) - {file for file, _ in source.files})
-        _add_files(source, _without_leftovers(added, source), None)
+        _add_unlisted(source, base_folder / "data")
     else:
         warn(f"{root}: there is no full export, so only the changed items are imported")
     for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
@@ -156,13 +160,18 @@ def _exports(root: Path, summaries: dict[Path, _Summary], name: str | None, sche
     return source
 
 
-def _without_leftovers(added: list[Path], source: Source) -> list[Path]:
-    """An export's files all begin alike. One that the manifest lacks is an unpacked copy, or of an interrupted run."""
-    starts = {file.name[:NAME_LETTERS] for file, _ in source.files}
-    for file in added:
-        if file.name[:NAME_LETTERS] in starts:
+def _add_unlisted(source: Source, data: Path) -> None:
+    """Copies and leftovers of exports are skipped. The user's own files come first, so they replace no exported row."""
+    listed, source.files = source.files, []
+    starts = {file.name[:NAME_LETTERS] for file, _ in listed}
+    for file in sorted(set(_files_in(data)) - {file for file, _ in listed}):
+        if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):
             warn(f"{file}: skipped, because the manifest does not list it")
-    return [file for file in added if file.name[:NAME_LETTERS] not in starts]
+        else:
+            _add_files(source, [file], None)
+    for file, _ in source.files:
+        warn(f"{file}: not part of the export, so it only adds items that the export lacks")
+    source.files += listed
 
 
 def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -> None:
