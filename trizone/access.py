@@ -23,14 +23,14 @@ class Access:
 
 def access_of(auth: str, cluster_id: str, data: Path, key_file: Path | None, credentials: Path | None) -> Access:
     """The authentication settings of the cluster in `data`. Creates a missing key file. Raises CommandError."""
-    if auth == "off":
-        if credentials is not None:
-            raise CommandError("--credentials is of no use with --auth off; say --auth enforce.")
+    named = key_file or os.environ.get(KEY_VARIABLE)
+    if auth == "off" and credentials is not None:
+        raise CommandError("--credentials is of no use with --auth off; say --auth enforce.")
+    if auth == "off" and not named:
         return Access()
-    named = key_file or os.environ.get(KEY_VARIABLE) or default_key_file(cluster_id)
-    path = Path(named).absolute()
+    path = Path(named or default_key_file(cluster_id)).absolute()
     if path.resolve().is_relative_to(data.resolve()):
         raise CommandError(f"The key file {path} must not lie in the data directory, whose secrets it seals.")
     keyring_at(path, SystemRandom())
     file = "" if credentials is None else str(credentials.absolute())
-    return Access("warn" if auth == "warn" else "enforce", str(path), file)
+    return Access("off" if auth == "off" else "warn" if auth == "warn" else "enforce", str(path), file)

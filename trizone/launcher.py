@@ -15,7 +15,6 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -72,7 +71,7 @@ def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
         path = options.data
         if options.ephemeral:
             folder = stack.enter_context(temporary_folder())
-            path, options = folder / "data", replace(options, key_file=options.key_file or folder / "cluster.key")
+            path, options = folder / "data", options.with_temporary_key(folder / "cluster.key")
         check_options(options, [path])
         directory = DataDirectory(path)
         directory.lock()

@@ -69,7 +69,7 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
     console_port = options.console_port and options.console_port + list(found).index(name)
     options = replace(options, region=name, console_port=console_port)
     if options.ephemeral:
-        options = replace(options, key_file=options.key_file or path / f"{name}.key")
+        options = options.with_temporary_key(path / f"{name}.key")
     return Launcher(directory, found_or_founded(directory, options), options, holder, plan_of(name, found))
 
 

@@ -7,7 +7,7 @@ import math
 import os
 import shutil
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from trizone.cluster.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
@@ -61,6 +61,10 @@ class UpOptions:
     console_port: int | None = None
     container: bool = False
     """Started by the image's own command, which may serve all addresses without authentication."""
+
+    def with_temporary_key(self, path: Path) -> UpOptions:
+        """For an ephemeral cluster, which needs a key file only with authentication."""
+        return self if self.auth in (None, "off") else replace(self, key_file=self.key_file or path)
 
 
 def check_options(options: UpOptions, folders: Sequence[Path]) -> None:

@@ -318,6 +318,15 @@ def test_no_secret_is_in_the_data_directory_or_a_log(site: Site, root: dict[str,
     assert not [line for line in site.up.lines for secret in site.secrets if secret in line]
 
 
+def test_users_made_without_authentication_are_sealed_with_the_named_key_file(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "home"))
+    data, key = ("--data", str(tmp_path / "data")), tmp_path / "named.key"
+    with running("--port", "0", *data, "--key-file", str(key)) as up:
+        up.endpoint()
+        assert finished("user", "create", "app", *data).returncode == 0
+    assert list(tmp_path.rglob("*.key")) == [key]
+
+
 def test_a_key_file_inside_of_the_data_directory_is_refused(tmp_path: Path) -> None:
     done = finished("up", "--data", str(tmp_path), "--auth", "enforce", "--key-file", str(tmp_path / "x.key"))
     assert done.returncode == 2
