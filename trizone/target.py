@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -42,7 +43,13 @@ def parse_endpoint(text: str) -> Endpoint:
     raise argparse.ArgumentTypeError(f"{text!r} is not an endpoint, such as http://127.0.0.1:8000")
 
 
-def add_target(command: argparse.ArgumentParser, *, config: str = "", endpoint: bool = False) -> None:
+def add_target(
+    command: argparse.ArgumentParser,
+    *,
+    config: str = "",
+    endpoint: bool = False,
+    url_type: Callable[[str], Endpoint] = parse_endpoint,
+) -> None:
     """Add --data and --port; --config if `config` says whose settings it takes; and an endpoint if asked for."""
     command.set_defaults(config=[], url=None, endpoint=None)
     command.add_argument(
@@ -54,7 +61,7 @@ def add_target(command: argparse.ArgumentParser, *, config: str = "", endpoint: 
         others.add_argument("--config", metavar="FILE", action="append", help=f"or: {config}; may be repeated")
     if endpoint:
         others.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
-        others.add_argument("url", nargs="?", type=parse_endpoint, metavar="URL", help="the same as --endpoint")
+        others.add_argument("url", nargs="?", type=url_type, metavar="URL", help="the same as --endpoint")
 
 
 def locate(arguments: argparse.Namespace) -> Path | Endpoint:

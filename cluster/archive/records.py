@@ -130,6 +130,8 @@ DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
 """By the backup's id, from its deletion until the archive has recorded that."""
 RESTORED_FROM: Final = RecordKind("restored-from", float)
 """By root, when this cluster was restored from another one."""
+FALLBACKS: Final = RecordKind("restore-fallback", str)
+"""By a table's UUID, the earlier time that a cluster restore took for it, and the damage that caused this."""
 
 
 def new_root_name(cluster_id: str, random: bytes) -> str:

@@ -22,7 +22,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         key, backup = await find_backup(arn, context)
-        if backup.expires:
+        if backup.expires and not backup.foreign:
             raise validation(
                 f"Invalid Request: User is not allowed to delete the system backup with arn {arn}. "
                 f"It will automatically expire on {iso_time(backup.expires)}"

@@ -35,9 +35,9 @@ class Site:
         self.target = ()
 
     @contextmanager
-    def cluster(self, name):
+    def cluster(self, name, *more):
         data = ("--data", str(self.folder / name))
-        with running("--port", "0", *data, "--set", f"archive={self.archive.as_uri()}") as up:
+        with running("--port", "0", *data, *more, "--set", f"archive={self.archive.as_uri()}") as up:
             self.endpoint, self.target = up.endpoint(), data
             yield client_at(self.endpoint)
         self.target = ()
@@ -79,7 +79,7 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
     whole = {"backup": "yes", "window": "yes", "cluster backup": "yes", "latest state": "yes"}
     assert site.verdicts(code=0) == (whole, [])
     damage = [{"key": str(last.relative_to(site.archive)), "problem": "damaged"}]
-    assert site.verdicts("--read-data", code=1) == (whole | {"window": "partly"}, damage)
+    assert site.verdicts("--read-data", code=1) == (whole | {"window": "partly", "latest state": "partly"}, damage)
     assert "no archive of Trizone" in site.command("archive", "verify", "--archive", site.folder / "typo", code=1)
     assert "--archive" in site.command("archive", "verify", "--data", site.folder / "old", code=1)
     next(site.archive.glob("catalogs/latest-*")).unlink()
@@ -90,12 +90,63 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
         assert "only its own time" in site.command("cluster", "restore", "nightly", "--time", now, code=2)
         assert "created after" in site.command("cluster", "restore", "--time", "2020-01-01", code=1)
         assert client.list_tables()["TableNames"] == []
-        assert "its last intact time" in site.command("cluster", "restore", code=1)
+        assert "its last intact time" in (first := site.command("cluster", "restore", code=1))
+        assert site.command("cluster", "restore", code=1) == first
         assert contents(client, "orders") == {"a": 1, "b": 2, "c": 3}
         client.delete_table(TableName="orders")
         former = f"latest-{last.parents[2].name}"
         site.command("cluster", "restore", former, "--time", early.isoformat())
         assert contents(client, "orders") == {"a": 1}
+
+
+@pytest.mark.slow
+def test_a_restore_warns_of_what_it_cannot_prove_and_the_former_cluster_can_be_deleted(site):
+    with site.cluster("old") as client:
+        assert site.archive.as_uri() in site.command("cluster", "restore", code=1)
+        assert "reserved" in site.command("cluster", "backup", "latest-x", code=1)
+        for name in ("plain", "gone", "orders"):
+            created = client.create_table(**table_request(name))["TableDescription"]["CreationDateTime"]
+        latest_time(client, "gone")
+        client.delete_table(TableName="gone")
+        eventually(lambda: "AVAILABLE" in str(client.list_backups(BackupType="SYSTEM")))
+        latest_time(client)
+        site.command("cluster", "backup", "nightly")
+        put(client, "orders", a=1)
+        latest_time(client)
+    (former,) = site.archive.glob("clusters/*")
+    assert "warning" not in site.command("archive", "verify", "--archive", site.archive)
+    last = max(former.glob("data/*/*"), key=lambda path: path.name)
+    unlisted = last.with_name("f" + last.name[1:])  # as if the manifest that named it were lost
+    shutil.copy(last, unlisted)
+    assert "1 object newer than the last manifest" in site.command("archive", "verify", "--archive", site.archive)
+
+    with site.cluster("new", "--region", "eu-west-1"):
+        client = client_at(site.endpoint, "eu-west-1")
+        shown = site.command("cluster", "restore", "--time", f"{created.timestamp() + 0.002:.3f}", code=1)
+        assert "plain: not restored, because the archive holds it only from" in shown
+        for name in client.list_tables()["TableNames"]:
+            client.delete_table(TableName=name)
+        shown = site.command("cluster", "restore", "--key-file", site.folder / "typo.key")
+        for warning in ("1 object newer", "was in us-east-1", "there is no key file"):
+            assert warning in shown
+        assert "second, empty cluster" in site.command("cluster", "restore", "nightly", code=1)
+
+        site.command("cluster", "backup", "--delete", f"{former.name}/nightly")
+        (system,) = client.list_backups(BackupType="ALL")["BackupSummaries"]
+        client.delete_backup(BackupArn=system["BackupArn"])
+        shutil.rmtree(former)
+        (site.archive / f"catalogs/latest-{former.name}").unlink()
+        assert former.name not in site.command("archive", "verify") + site.command("cluster", "backup", "--list")
+
+
+def test_verify_explains_a_wrong_archive(site, capsys):
+    for url in ("file://archive", "file:/archive", "s3:/bucket"):
+        assert "--archive takes a folder" in site.command("archive", "verify", "--archive", url, code=2)
+    site.archive.touch()
+    assert "it is a file" in site.command("archive", "verify", "--archive", site.archive, code=1)
+    with pytest.raises(SystemExit):
+        main(["archive", "verify", "/mnt/backups"])
+    assert "with --archive" in capsys.readouterr().err
 
 
 @pytest.mark.slow

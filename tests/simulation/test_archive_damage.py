@@ -144,6 +144,7 @@ def test_verify_predicts_every_restore(kind):
         )
         assert isinstance(found := await archived_items(store, best), dict)
         assert problem or found == moments[-1][1]
+        assert findings[f"latest-{latest.root}"].restorable == ("partly" if problem else "yes"), key
 
     async def check_all():
         for key, store.objects in variants(objects, kind):

@@ -37,10 +37,12 @@ from trizone.terminal import counted, print_table, printable
 async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str | None) -> None:
     """Return once the archive holds everything. A failure deletes the tables' new backups. Raises CommandError."""
     name = name or time.strftime("cluster-%Y%m%d-%H%M%S", time.gmtime())
+    if name.startswith(LATEST):
+        raise CommandError(f"Names that begin with {LATEST} are reserved for latest states; choose another.", code=1)
     client = await checked_client(admin, store)
     first = ArchiveRoot(new_root_name(admin.cluster_id, SystemRandom().bytes(4)))
     own = await admin.records.change(ROOTS, OWN, lambda stored: stored or first) or first
-    if name.startswith(LATEST) or any(each.root == own.name for each in await cluster_backups(store, name)):
+    if any(each.root == own.name for each in await cluster_backups(store, name)):
         raise CommandError(f"The name {name} is taken; choose another.", code=1)
     copy = copy_of(await admin.topology(), time.time())
     keys: dict[str, str] = {}

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from trizone.arguments import Parser
-from trizone.target import add_target, local_directory
+from trizone.target import Endpoint, add_target, local_directory, parse_endpoint
 
 CLOCKS_DIFFER_S = 60
 
@@ -44,7 +44,7 @@ def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
         "--set", type=_setting, metavar="NAME=VALUE", action="append", default=[], help="a setting, such as s3_endpoint"
     )
     verify.add_argument("--json", action="store_true", help="for programs")
-    add_target(verify, config="the settings of any of its processes", endpoint=True)
+    add_target(verify, config="the settings of any of its processes", endpoint=True, url_type=_endpoint)
     verify.set_defaults(run=_verify)
 
 
@@ -52,6 +52,13 @@ def _verify(arguments: argparse.Namespace) -> int:
     from trizone.cluster_backups.verify_command import verify_archive
 
     return verify_archive(arguments)
+
+
+def _endpoint(text: str) -> Endpoint:
+    try:
+        return parse_endpoint(text)
+    except argparse.ArgumentTypeError as error:
+        raise argparse.ArgumentTypeError(f"{error}; name a folder or a bucket with --archive") from None
 
 
 def _setting(text: str) -> tuple[str, str]:

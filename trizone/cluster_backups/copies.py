@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import time
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -22,7 +23,7 @@ from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS, root_prefix
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.features import Feature
-from trizone.cluster.objects.storage import ConfiguredStorage
+from trizone.cluster.objects.storage import ConfiguredStorage, archive_folder
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.random_source import SystemRandom
 from trizone.cluster.settings import Settings
@@ -64,6 +65,8 @@ def open_archive(settings: Settings) -> Iterator[ObjectStore]:
         store = ConfiguredStorage(settings).archive
         if store is None:
             raise CommandError("These settings name no archive; see docs/backups.md.")
+        if (folder := archive_folder(settings.archive)) and os.path.isfile(folder):
+            raise CommandError(f"The archive {settings.archive} cannot be used: it is a file, not a folder.", code=1)
         yield store
     except ObjectStoreError as error:
         raise CommandError(f"The archive {settings.archive} cannot be used: {error}.", code=1) from None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
 import uuid
 from collections import Counter
@@ -18,6 +19,7 @@ from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.records import (
     BACKUPS,
+    FALLBACKS,
     RESTORE,
     RESTORED_FROM,
     ArchivedPeriod,
@@ -39,16 +41,17 @@ from trizone.cluster_backups.copies import (
     checked_client,
     exact_time,
     find_entry,
+    latest_state,
     latest_states,
     own_root,
     shown_time,
 )
-from trizone.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of
+from trizone.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
 from trizone.dynamo.table import Table
 from trizone.dynamo.user import User, encode_user
 from trizone.errors import CommandError
 from trizone.router.tables.stream_definitions import new_stream
-from trizone.terminal import counted
+from trizone.terminal import counted, printable
 from trizone.users import key_file_of, keyring_at
 
 T = TypeVar("T")
@@ -92,12 +95,13 @@ async def restore_cluster(
     await checked_client(admin, store)
     topology = await admin.topology()
     own = own_root(topology)
-    entry = await (find_entry(store, name, own) if name else _only_former_cluster(store, own))
+    entry = await (find_entry(store, name, own) if name else _only_former_cluster(store, own, settings.archive))
     copy, backups = entry.readable(), await backups_of(store, entry.readable())
     if at is not None and not entry.is_latest:
         raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
     users, tables = _resealed(copy.users, settings, keys), _tables_at(copy, at)
-    plans = []
+    await _check_region(store, copy, settings.region)
+    plans, earlier = [], {}
     for table in tables:
         table_id = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{entry.name}/{table.table_id}{'' if at is None else f'/{at}'}"))
         if _is_needed(topology, table.name, table_id):
@@ -105,24 +109,41 @@ async def restore_cluster(
             key = copy.table_backups.get(table.name, "")
             choice = await (history.choose(read_data=False) if history else backup_choice(store, copy.backups[key]))
             plans.append(_Plan(_definition(table, table_id, settings.region), choice, None if at else history))
+        elif fallback := FALLBACKS.get(topology.records, table_id):
+            earlier[table.name] = fallback
+        if entry.is_latest and (warning := await newer_objects(store, copy.root, table, at)):
+            _warn(warning)
     await _add_users(admin, topology, users)
     await _add_backups(admin, store, backups, own)
     if copy.root not in ("", own):
         await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, time.time()))
-    outcomes = await _run_jobs(admin, plans)
+    for table_name, fallback in earlier.items():
+        print(f"{table_name}: {fallback}")
+    outcomes = await _run_jobs(admin, plans) + Counter({_EARLIER: len(earlier)})
     if faults := [f"{counted(count, 'table')} {text}." for text, count in outcomes.items() if text]:
         raise CommandError(" ".join(faults), code=1)
     print(f"The cluster has the {counted(len(tables), 'table')} and {counted(len(users), 'user')} of {entry.name}.")
 
 
-async def _only_former_cluster(store: ObjectStore, own: str) -> CatalogFile:
+def _warn(text: str) -> None:
+    print(printable(f"warning: {text}"), file=sys.stderr)
+
+
+async def _check_region(store: ObjectStore, copy: CatalogCopy, region: str) -> None:
+    """Only a latest state names its region, and none of release 288832b."""
+    former = copy.region or ((await latest_state(store, copy.root)).copy or copy).region
+    if former not in ("", region):
+        _warn(f"the former cluster was in {former}, and this one is in {region}: correct the ARNs in its policies")
+
+
+async def _only_former_cluster(store: ObjectStore, own: str, location: str) -> CatalogFile:
     others = [each for each in await latest_states(store) if each.root != own]
     others = others or [each for each in await latest_states(store, search=True) if each.root != own]
     if len(others) != 1:
         listed = "".join(f"\n  {each.name}, written {shown_time(each.copy.time)}" for each in others if each.copy)
         raise CommandError(
-            f"The archive holds {counted(len(others), 'other cluster')}: check the setting archive, and name one of "
-            f"the entries of trizone cluster backup --list.{listed}",
+            f"The archive {location} holds {counted(len(others), 'other cluster')}: check the setting archive, and "
+            f"name one of the entries of trizone cluster backup --list.{listed}",
             code=1,
         )
     return others[0]
@@ -141,6 +162,8 @@ def _tables_at(copy: CatalogCopy, at: int | None) -> list[Table]:
 def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> list[User]:
     """The users with their secrets under this cluster's key."""
     if keys.drop or not any(user.keys for user in users):
+        if keys.file is not None and not keys.file.is_file():
+            _warn(f"there is no key file {keys.file}; it is not needed, because no user has an access key")
         return [replace(user, keys=()) for user in users]
     if keys.file is None:
         raise CommandError(
@@ -163,7 +186,11 @@ def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> 
 def _is_needed(topology: Topology, name: str, table_id: str) -> bool:
     existing = topology.table_named(name)
     if existing is not None and existing.table_id != table_id:
-        raise CommandError(f"This cluster already has a table {name}; nothing was restored.", code=1)
+        raise CommandError(
+            f"This cluster already has a table {name}; nothing was restored. Restore into a second, empty cluster "
+            "with the same archive.",
+            code=1,
+        )
     return existing is None or bool(existing.loading)
 
 
@@ -222,22 +249,28 @@ async def _run_jobs(admin: AdminConnection, waiting: list[_Plan]) -> Counter[str
                 print(f"{plan.definition.name}: not restored, because {plan.choice.problem}", flush=True)
                 outcomes[_FAILED] += 1
             else:
-                running[await _start_job(admin, plan.definition, plan.choice.source)] = plan
+                running[await _start_job(admin, plan.definition, plan.choice.source, plan.choice.problem)] = plan
         await asyncio.sleep(POLL_S)
-        jobs = JOBS.all((await admin.topology()).records)
+        jobs = JOBS.all(records := (await admin.topology()).records)
         for key in [key for key in running if not jobs[key].running]:
             plan = running.pop(key)
             if (earlier := await _fallback(plan, jobs[key])) is not None:
                 waiting.append(earlier)
             else:
-                outcomes[_show_outcome(plan, jobs[key])] += 1
+                outcomes[_show_outcome(jobs[key], FALLBACKS.get(records, plan.definition.table_id))] += 1
     return outcomes
 
 
-async def _start_job(admin: AdminConnection, definition: Table, source: ArchivedPeriod) -> str:
+async def _start_job(admin: AdminConnection, definition: Table, source: ArchivedPeriod, damage: str) -> str:
+    """The catalog keeps the `damage`, so that a repeated command reports it too."""
+    if damage:
+        text = f"restored as of {exact_time(source.period.last)}, its last intact time, because {damage}"
+        await admin.records.change(FALLBACKS, definition.table_id, lambda _: text)
     restore = Restore(source, definition, {"RestoreDateTime": source.period.last / 1000, "RestoreInProgress": True})
     new = Job(RESTORE, 0, definition.name, time.time()).with_details(restore)
-    await admin.records.change(JOBS, key := restore_job_id(definition.table_id), partial(_unless_started, new))
+    job = await admin.records.change(JOBS, key := restore_job_id(definition.table_id), partial(_unless_started, new))
+    if not damage and job is not None and job.started == new.started:
+        await admin.records.change(FALLBACKS, definition.table_id, lambda _: None)
     return key
 
 
@@ -249,10 +282,10 @@ async def _fallback(plan: _Plan, job: Job) -> _Plan | None:
     return None if choice.source in (None, job.details(Restore).archived) else plan._replace(choice=choice)
 
 
-def _show_outcome(plan: _Plan, job: Job) -> str:
+def _show_outcome(job: Job, fallback: str | None) -> str:
     if job.state != "COMPLETED":
         print(f"{job.subject}: {job.note}", flush=True)
         return _FAILED
-    damage = plan.choice.problem and f", its last intact time, because {plan.choice.problem}"
-    print(f"{job.subject}: restored as of {exact_time(job.details(Restore).archived.period.last)}{damage}", flush=True)
-    return damage and _EARLIER
+    text = fallback or f"restored as of {exact_time(job.details(Restore).archived.period.last)}"
+    print(f"{job.subject}: {text}", flush=True)
+    return _EARLIER if fallback else ""

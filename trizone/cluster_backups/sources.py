@@ -8,13 +8,14 @@ from typing import Final, NamedTuple
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.check import MISSING, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
 from trizone.cluster.archive.manifest import FOREVER, Period
-from trizone.cluster.archive.names import backup_name
+from trizone.cluster.archive.names import OBJECT, backup_name
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster_backups.copies import exact_time
 from trizone.dynamo.table import Table
+from trizone.terminal import counted
 
 NOTHING: Final = "the archive has no intact backup or recovery window of it"
 
@@ -57,6 +58,22 @@ async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
     return Choice(None, _cause(check) or NOTHING)
 
 
+async def newer_objects(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
+    """A warning if the table's data goes on after its newest manifest. An upload in progress leaves the same trace."""
+    if not table.recovery_days:
+        return ""
+    folder = TableFolder(store, root, table.id)
+    stored = await names_in(store, folder.data, OBJECT)
+    newest, manifest, damaged = await folder.find_manifest()
+    count = sum(name > newest for name in stored)
+    if damaged or not count or not 0 < manifest.latest < (time or FOREVER):
+        return ""
+    return (
+        f"{table.name}: {folder.data} has {counted(count, 'object')} newer than the last manifest, so changes after "
+        f"{exact_time(manifest.latest)} may be lost. Either a manifest is missing, or the cluster was still writing"
+    )
+
+
 class TablePast:
     """One table in a cluster's latest state. With a `time`, damage is no reason to take an earlier moment."""
 
@@ -68,11 +85,15 @@ class TablePast:
         self._time = time
         self._limit = FOREVER if time is None else time
         sources = [each.source for each in backups.values() if each.source and each.table.table_id == table.table_id]
+        self._moments = list(map(_moment, sources))
         self._backups = sorted((each for each in sources if each.period.last <= self._limit), key=_moment, reverse=True)
 
     async def choose(self, *, read_data: bool) -> Choice:
         """The last moment that the archive holds, or the last intact one."""
-        check = TableCheck(self._folder, read_data=read_data)
+        return await self.choose_with(TableCheck(self._folder, read_data=read_data))
+
+    async def choose_with(self, check: TableCheck) -> Choice:
+        """The same, without reading again what this check of the table's folder knows."""
         found, periods = await check.periods(Period(0, self._limit), last_only=True)
         manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
         held = [
@@ -84,7 +105,9 @@ class TablePast:
             check.damage[self._folder.manifests] = MISSING
         may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < self._limit
         if source is None:
-            return Choice(None, _cause(check) or NOTHING)
+            first = min([*self._moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
+            too_early = f"the archive holds it only from {exact_time(first)} on" if first > self._limit else ""
+            return Choice(None, _cause(check) or too_early or NOTHING)
         if _moment(source) < wanted or may_hold_more:
             intact = f"; its last intact time is {exact_time(_moment(source))}"
             return Choice(source, _cause(check)) if self._time is None else Choice(None, _cause(check) + intact)

@@ -16,7 +16,7 @@ from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
 from trizone.cluster_backups.copies import CatalogFile, cluster_backups, has_folder, latest_state, latest_states
-from trizone.cluster_backups.sources import backups_of
+from trizone.cluster_backups.sources import NOTHING, TablePast, backups_of, newer_objects
 from trizone.dynamo.table import Table
 
 Restorable: TypeAlias = Literal["yes", "partly", "no"]
@@ -38,10 +38,11 @@ class Finding:
 
 @dataclass
 class Report:
-    """`damage` says what is wrong with each key."""
+    """`damage` says what is wrong with each key. `warnings` are signs of damage that a healthy archive can have too."""
 
     findings: list[Finding] = field(default_factory=list)
     damage: dict[str, str] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
 
     @property
     def is_clean(self) -> bool:
@@ -80,6 +81,8 @@ class ArchiveCheck:
                 self._add(await self._backup(catalog.root, key, backup))
             for table in sorted(tables, key=lambda each: each.name):
                 self._add(await self._window(catalog.root, table))
+                if cluster is None and (warning := await newer_objects(store, catalog.root, table)):
+                    self._report.warnings.append(warning)
         for entry in named:
             self._add(await self._cluster_backup(entry, {each.name for found in backups for each in found.values()}))
         for entry in states:
@@ -162,7 +165,7 @@ class ArchiveCheck:
         return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), tables)
 
     async def _latest_state(self, entry: CatalogFile, *, is_running: bool) -> Finding | None:
-        """Its tables have findings of their own. Release 288832b wrote no region, and no second copy."""
+        """Release 288832b wrote no region, and no second copy."""
         has_marker, copy = await has_folder(self._store, entry.root), entry.copy
         if is_running and copy is None and not has_marker and not self._checks:
             return None  # the cluster has not written the archive yet
@@ -170,10 +173,20 @@ class ArchiveCheck:
             await self._document(key)
         if not has_marker:
             self._report.damage[f"{root_prefix(entry.root)}marker"] = MISSING
-        restorable = _all([copy is not None])
+        restorable: Restorable = "no" if copy is None else "partly" if await self._loses_data(copy) else "yes"
         return Finding(
             entry.root, "latest state", "", entry.name, entry.name, _moment(copy) if copy else None, restorable
         )
+
+    async def _loses_data(self, copy: CatalogCopy) -> bool:
+        """Whether damage makes a cluster restore leave out a table, or take an earlier time."""
+        damaged = {table for (_, table), check in self._checks.items() if check.damage}
+        backups = await backups_of(self._store, copy) if damaged else {}
+        for table in (each for each in copy.tables if each.id in damaged):
+            past = TablePast(self._store, copy.root, table, backups, None)
+            if (await past.choose_with(self._check(copy.root, table.id))).problem not in ("", NOTHING):
+                return True
+        return False
 
     async def _document(self, key: str) -> bytes:
         damage, data = self._report.damage, b""

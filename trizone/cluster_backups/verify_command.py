@@ -6,6 +6,7 @@ import argparse
 import asyncio
 import json
 import os
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of
 from trizone.cluster.archive.manifest import Period
 from trizone.cluster.configuration import environment_values, read_closest_settings
 from trizone.cluster.convert import update_from_wire
-from trizone.cluster.settings import RouterSettings, Settings, SettingsError
+from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings, SettingsError
 from trizone.cluster.survey import Survey
 from trizone.cluster.topology import Topology
 from trizone.cluster.wire import admin_pb2, common_pb2
@@ -45,6 +46,7 @@ def verify_archive(arguments: argparse.Namespace) -> int:
             raise CommandError(f"There is no archive of Trizone at {settings.archive}.", code=1)
         total.findings += report.findings
         total.damage |= report.damage
+        total.warnings += report.warnings
     if arguments.json:
         print(json.dumps(_as_json(total), indent=2))
     else:
@@ -58,8 +60,7 @@ def _targets(arguments: argparse.Namespace) -> Iterator[tuple[Settings, CatalogC
     if arguments.archive is not None:
         if arguments.data is not DATA_DEFAULT or arguments.port or arguments.url or arguments.endpoint:
             raise CommandError("Name either a cluster or an --archive.")
-        url = arguments.archive if "://" in arguments.archive else Path(arguments.archive).absolute().as_uri()
-        yield overridden(_plain_settings(arguments.config), {**values, "archive": url}), None
+        yield overridden(_plain_settings(arguments.config), {**values, "archive": _url(arguments.archive)}), None
         return
     for settings, survey in _surveys(arguments):
         update = common_pb2.CatalogUpdate.FromString(survey.catalog)
@@ -69,6 +70,14 @@ def _targets(arguments: argparse.Namespace) -> Iterator[tuple[Settings, CatalogC
         location = settings.archive or next((each.archive.location for each in members if each.archive.location), "")
         topology = Topology(update.cluster_id).with_update(update_from_wire(update))
         yield overridden(settings, {"archive": location, **values}), copy_of(topology, time.time())
+
+
+def _url(archive: str) -> str:
+    if "://" not in archive and not archive.lower().startswith(("file:", "s3:")):
+        return Path(archive).absolute().as_uri()
+    if not re.match(ARCHIVE, archive):
+        raise CommandError(f"--archive takes a folder, file:///ABSOLUTE/PATH or s3://BUCKET/PREFIX, not {archive!r}.")
+    return archive
 
 
 def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
@@ -126,6 +135,8 @@ def _show(report: Report, *, read_data: bool) -> None:
         print()
     for key, what in sorted(report.damage.items()):
         print(printable(f"{key}: {what}"))
+    for warning in report.warnings:
+        print(printable(f"warning: {warning}"))
     lost = sum(each.restorable != "yes" for each in report.findings)
     if not report.findings:
         print("The cluster has no backups or recovery windows.")
@@ -160,4 +171,5 @@ def _as_json(report: Report) -> dict[str, Any]:
     return {
         "entries": entries,
         "damage": [{"key": key, "problem": what} for key, what in sorted(report.damage.items())],
+        "warnings": report.warnings,
     }
