@@ -81,6 +81,21 @@ async def probe(endpoint: str, requests: Iterator[Sequence[bytes]], other: bytes
     return seconds
 
 
+async def drained_rate(endpoint: str, requests: Iterator[Sequence[bytes]], connections: int, seconds: float) -> float:
+    """Successful requests a second, of clients that send for `seconds` and then wait for their last answers."""
+    clients = [await _connect(endpoint) for _ in range(connections)]
+    began = time.perf_counter()
+
+    async def send(client: _Client) -> int:
+        succeeded = 0
+        while time.perf_counter() - began < seconds and await client.seconds_of(next(requests)) < float("inf"):
+            succeeded += 1
+        client.leave()
+        return succeeded
+
+    return sum(await asyncio.gather(*map(send, clients))) / (time.perf_counter() - began)
+
+
 async def flood(
     endpoint: str,
     requests: Iterator[Sequence[bytes]],

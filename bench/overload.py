@@ -1,19 +1,19 @@
 """Raises the load far past what a cluster can serve: python -m bench.overload
 
 Each kind of request runs at 16, 128 and 1,000 connections, which send again at once, also after a refusal. Meanwhile
-one more client reads an item of another table. Exits with 1 if a target is missed. With --against, the same kinds also
-run on that commit, at the few connections that it survives, and the two peaks are compared.
+one more client reads an item of another table. Exits with 1 if a target is missed. With --against, it compares each
+kind's peak with that of another commit instead, at the few connections that an older one survives.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
-import os
 import re
 import resource
 import shlex
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -26,7 +26,7 @@ from urllib.request import urlopen
 
 import uvloop
 
-from bench.flood import Flooded, flood, probe
+from bench.flood import Flooded, drained_rate, flood, probe
 from bench.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
 from bench.pairs import checked_out
 from bench.server import started_cluster
@@ -38,7 +38,13 @@ MEGABYTES_MAX = 600
 RECOVERY_S = 2.0
 NORMAL_MARGIN_S = 0.05
 """Latency is normal again if it is within this and a factor of three of what it was before the load."""
-OLD_CONNECTIONS = (4, 16, 128)
+LIGHT_CONNECTIONS = 128
+PEAK_CONNECTIONS = (
+    ((*FILLING, "scan", "large-partiql", "records"), 8),
+    (("large-get", "large-batch-get", "batch-get", "large-query", "large-scan"), 32),
+)
+"""Where the rate of each kind has levelled off, and release 288832b has not collapsed."""
+TURN_S = 1.0
 
 
 class Step(NamedTuple):
@@ -71,6 +77,10 @@ class Cluster:
         after = uvloop.run(probe(self._endpoint, requests, other, RECOVERY_S))
         return Step(flooded, before, after, peak[0], self._elections() - elections)
 
+    def rate(self, kind: str, connections: int) -> float:
+        """Successful requests a second in one turn, after which all are answered."""
+        return uvloop.run(drained_rate(self._endpoint, requests_of(kind, self._endpoint), connections, TURN_S))
+
     def _elections(self) -> int:
         processes = json.loads((self._data / "run.json").read_text())["processes"]
         pages = [urlopen(f"http://{each['metrics']}/metrics", timeout=30).read().decode() for each in processes]
@@ -92,13 +102,12 @@ def _cluster(arguments: str, source: Path | None = None) -> Iterator[Cluster]:
         yield Cluster(*started)
 
 
-def misses(steps: Sequence[Step], old_peak: float) -> list[str]:
+def misses(steps: Sequence[Step]) -> list[str]:
     """The targets that one kind has missed. Rates below the peak's number of connections are not overload."""
     rates = [step.flooded.rate for step in steps]
     peak = max(rates)
     failed = {
         "level": min(rates[rates.index(peak) :]) < LEVEL_MIN * peak or not peak,
-        "peak": peak < PEAK_MIN * old_peak,
         "other table": any(step.flooded.other_p99 >= OTHER_P99_MAX_S for step in steps),
         "memory": any(step.megabytes > MEGABYTES_MAX for step in steps),
         "election": any(step.elections for step in steps),
@@ -107,25 +116,24 @@ def misses(steps: Sequence[Step], old_peak: float) -> list[str]:
     return [target for target, missed in failed.items() if missed]
 
 
-def _old_peak(kind: str, source: Path, options: argparse.Namespace) -> float:
-    """The best rate before the first step that fails or collapses, after which that cluster is of no use."""
-    peak = 0.0
-    with started_cluster(shlex.split(options.up), source) as (endpoint, pids, _):
-        endpoint = endpoint.rstrip("/")
-        load_tables(endpoint)
-        requests, other = requests_of(kind, endpoint), other_get(endpoint)
-        for connections in OLD_CONNECTIONS:
-            flooded = uvloop.run(flood(endpoint, requests, other, connections, options.seconds, lambda: None))
-            if flooded.rate < peak / 2 or flooded.refused:
-                for pid in pids:  # a stalled process would take long to stop
-                    os.kill(pid, signal.SIGKILL)
-                return max(peak, flooded.rate)
-            peak = max(peak, flooded.rate)
-    return peak
+def _peak_ratio(kind: str, source: Path, options: argparse.Namespace) -> float:
+    """The peak of this checkout by that of `source`. They take turns, since a machine's speed drifts."""
+    connections = next((count for kinds, count in PEAK_CONNECTIONS if kind in kinds), LIGHT_CONNECTIONS)
+    ratios = []
+    with _cluster(options.up, source) as old, _cluster(options.up) as new:
+        for turn in range(options.turns):
+            rates = {side: side.rate(kind, connections) for side in ((old, new) if turn % 2 else (new, old))}
+            ratios.append(rates[new] / rates[old] if rates[old] else inf)
+    return statistics.median(ratios)
 
 
-def _measure(kind: str, old_source: Path | None, options: argparse.Namespace) -> bool:
-    old_peak = _old_peak(kind, old_source, options) if old_source else 0.0
+def _compare(kind: str, source: Path, options: argparse.Namespace) -> bool:
+    ratio = _peak_ratio(kind, source, options)
+    print(f"{kind:18}peak {ratio:.2f} x that of {options.against}{' MISSED' * (ratio < PEAK_MIN)}", flush=True)
+    return ratio >= PEAK_MIN
+
+
+def _measure(kind: str, options: argparse.Namespace) -> bool:
     steps = []
     for some in [[each] for each in options.connections] if kind in FILLING else [options.connections]:
         with _cluster(options.up) as cluster:
@@ -134,11 +142,11 @@ def _measure(kind: str, old_source: Path | None, options: argparse.Namespace) ->
     for connections, (flooded, before, after, megabytes, elections) in zip(options.connections, steps, strict=True):
         print(
             f"{kind:18}{connections:6}{flooded.rate:9.1f}{flooded.rate / peak:7.2f}{flooded.refused:8}"
-            f"{1000 * flooded.other_p99:8.0f}{megabytes:6.0f}{elections:10}{1000 * before:8.0f}{1000 * after:7.0f}"
+            f"{1000 * flooded.other_p99:8.0f}{megabytes:6.0f}{elections:10}{1000 * before:8.0f}{1000 * after:7.0f}",
+            flush=True,
         )
-    missed = misses(steps, old_peak)
-    compared = f"peak {peak / old_peak:.2f} x that of {options.against}; " if old_peak else ""
-    print(f"{'':18}{compared}{'MISSED: ' + ', '.join(missed) if missed else 'all targets met'}", flush=True)
+    if missed := misses(steps):
+        print(f"{'':18}MISSED: {', '.join(missed)}", flush=True)
     return not missed
 
 
@@ -150,20 +158,22 @@ def main() -> None:
     parser.add_argument("--connections", nargs="+", type=int, default=[16, 128, 1000])
     parser.add_argument("--seconds", type=float, default=3.0, help="per measurement, after one of warm-up (3)")
     parser.add_argument("--busy-core", action="store_true", help="keep one core busy with another process")
-    parser.add_argument("--against", metavar="COMMIT", help="also measure the peaks of this commit")
+    parser.add_argument("--against", metavar="COMMIT", help="compare the peaks with those of this commit")
+    parser.add_argument("--turns", type=int, default=5, help="of that comparison (5)")
     parser.add_argument("--up", default="", metavar="FLAGS", help="flags of trizone up")
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with ExitStack() as stack:
-        old_source = None
-        if options.against:
-            old_source = checked_out(options.against, Path(stack.enter_context(tempfile.TemporaryDirectory())), parser)
         if options.busy_core:
             spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
             stack.callback(spinner.kill)
-        print(f"{'':18}{'conn.':>6}{'per s':>9}{'/peak':>7}{'refused':>8}{'p99 ms':>8}{'MB':>6}", end="")
-        print(f"{'elections':>10}{'before':>8}{'after':>7}")
-        met = [_measure(kind, old_source, options) for kind in options.kinds]
+        if options.against:
+            source = checked_out(options.against, Path(stack.enter_context(tempfile.TemporaryDirectory())), parser)
+            met = [_compare(kind, source, options) for kind in options.kinds]
+        else:
+            print(f"{'':18}{'conn.':>6}{'per s':>9}{'/peak':>7}{'refused':>8}{'p99 ms':>8}{'MB':>6}", end="")
+            print(f"{'elections':>10}{'before':>8}{'after':>7}")
+            met = [_measure(kind, options) for kind in options.kinds]
     sys.exit(0 if all(met) else 1)
 
 
