@@ -17,9 +17,9 @@ ARRIVING_SECONDS, ARRIVED_SECONDS = 0.5, 3.0
 """How long a body keeps its room while it arrives, and then until its request starts. After that its client is slow or
 its table stuck, and others must not wait for it.
 """
-NEWEST_AFTER_SECONDS: Final = 2.0
-"""Once a body has waited this long, every other turn goes to the newest. The clients of old ones may have gone, which
-shows only after their bodies are read.
+PASS_AFTER_SECONDS: Final = 2.0
+"""Once a body has waited this long, one new body at a time passes the queue. The clients of the old ones may have gone,
+which shows only when their bodies are read.
 """
 
 REPLY_BYTES_MAX: Final = 64 << 20
@@ -30,10 +30,15 @@ SLOW_READER_SECONDS: Final = 3.0
 
 @dataclass(slots=True, eq=False)
 class _SizeClass:
-    grants: int = 0
+    passing: Reservation | None = None
     reserved_bytes: int = 0
     reserved: dict[Reservation, None] = field(default_factory=dict)  # oldest first
     waiting: dict[Reservation, None] = field(default_factory=dict)
+
+    def may_be_passed(self, now: float) -> bool:
+        if not self.waiting or self.passing in self.reserved:
+            return False
+        return now - next(iter(self.waiting)).asked_at >= PASS_AFTER_SECONDS
 
 
 @dataclass(slots=True, eq=False)
@@ -83,6 +88,9 @@ class BodyIntake:
         reservation = Reservation(size, now, proceed, size_class)
         if not size_class.waiting and size_class.reserved_bytes < self._class_bytes:
             _grant(reservation, now)
+        elif size_class.may_be_passed(now):
+            _grant(reservation, now)
+            size_class.passing = reservation
         elif 2 * self.arriving > self.bytes_max:
             return None
         else:
@@ -98,9 +106,6 @@ class BodyIntake:
             size_class.reserved_bytes -= reservation.size
         while size_class.waiting and size_class.reserved_bytes < self._class_bytes:
             first = next(iter(size_class.waiting))
-            size_class.grants += 1
-            if now - first.asked_at >= NEWEST_AFTER_SECONDS and size_class.grants % 2:
-                first = next(reversed(size_class.waiting))
             del size_class.waiting[first]
             _grant(first, now)
             first.proceed()

@@ -66,6 +66,14 @@ def test_a_body_that_has_waited_too_long_is_discarded_and_the_connection_stays()
     assert client.received[1].body == b"next"
 
 
+def test_one_new_body_at_a_time_passes_those_that_have_waited_long():
+    client = Client(bodies_max=8 * MIB)
+    sockets = [connect(client, LARGE[:FIRST])[1] for _ in range(2)]
+    client.clock.now += 2
+    sockets += [connect(client, LARGE[:FIRST])[1] for _ in range(2)]
+    assert [each.reading for each in sockets] == [True, False, True, False]
+
+
 def test_the_wait_does_not_count_as_the_clients_slowness():
     client = Client(bodies_max=8 * MIB, request_seconds=1)
     connect(client, LARGE[:FIRST])
