@@ -47,6 +47,7 @@ class Tasks:
 
     def restarting(self, name: str, work: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
         """Call `work` until it returns without an error. `name` labels a metric, so it must not contain an id."""
+        RESTARTS[name] += 0  # Prometheus's rate() misses the first value of a series
         return self.essential(_until_it_returns(name, work))
 
     def repeating(
