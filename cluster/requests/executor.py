@@ -310,6 +310,9 @@ class Executor:
             self._finish(request, PartitionSplitError())  # it was planned before a split and submitted after it
             return
         now = self._clock.boottime()
+        if refusal.reason == refusal.DEADLINE and request.deadline - now < PAUSE_MAX:
+            self._finish(request, overloaded(may_have_written=not is_client_read(request.call)))
+            return
         sent = SentVersions(request.call.table.schema_version, request.epoch, request, request.call.any_replica)
         self._next(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
 

@@ -100,3 +100,10 @@ async def test_the_settling_of_a_transaction_is_never_shed(make, call):
     world.executor.submit(call, world.results.append)
     await settle()
     assert isinstance(world.only, storage_pb2.Reply)
+
+
+async def test_a_deadline_that_passes_on_the_node_blames_overload_and_not_the_leader(make):
+    world = make({"request_time": 0.05}, n1=refused(Refusal.DEADLINE))
+    submit(world, storage_pb2.Query())
+    await world.pass_time(0.3)
+    assert "overloaded" in world.only.message
