@@ -3,8 +3,8 @@
 A change adds a replica and names those that leave. The leader's node makes it a learner and then a voter. If a lost
 replica's zone has two spare nodes, a log replica stands in within seconds and a full replica follows. Until the full
 replica votes, the lost one stays in the record and is reinstated if its node returns. The log replica can then stand in
-for another lost voter. No replica is released until three full replicas vote without it. A partition that an operator's
-order left with fewer gets new ones, one at a time.
+for another lost voter. If only its own node is left for the full replica, it leaves first. No full replica is released
+until three others vote without it. A partition that an operator's order left with fewer gets new ones, one at a time.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from trizone.autoadmin.actions import AddReplica, ChangeLeaving, Step
-from trizone.autoadmin.plans.situation import VOTERS, Situation, choose, left
+from trizone.autoadmin.plans.situation import VOTERS, Situation, choose, has_vacated, kept_nodes, left
 from trizone.autoadmin.view import LeaderSeen
 from trizone.cluster.topology import MembershipChange, Partition, ReplicaPlace
 
@@ -31,6 +31,8 @@ class Budget:
     rebuilds: int
     stand_ins: int
     planned: Counter[int]
+    vacancies: int = 0
+    """Partitions that lack a voter, and so will need a rebuild."""
 
     @classmethod
     def of(cls, situation: Situation) -> Budget:
@@ -39,7 +41,8 @@ class Budget:
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
         allowed = situation.rules.rebuilds_at_once
         rebuilds = allowed - (len(under_way) - stand_ins)
-        return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter())
+        vacancies = sum(len(partition.wanted_voters) < VOTERS for partition in situation.in_use)
+        return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter(), vacancies)
 
     def take(self, step: AddReplica, full_on: int = 0) -> bool:
         """Reserve budget for the step, and return whether there was enough.
@@ -60,6 +63,13 @@ class Budget:
         if self.rebuilds <= 0:
             return False
         self.rebuilds -= 1
+        return True
+
+    def vacate(self) -> bool:
+        """Let a partition give up a voter if its rebuild could start at once, and return whether it could."""
+        if self.vacancies >= self.rebuilds:
+            return False
+        self.vacancies += 1
         return True
 
 
@@ -84,7 +94,7 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
             if (leaving := _redirected(situation, partition, leader)) is not None:
                 yield ChangeLeaving(partition.id, leaving)
         elif len(wanted) == len(leader.voters):
-            if any(place.log_only for place in wanted):
+            if any(place.log_only for place in wanted) or has_vacated(partition):
                 standing_in.append((partition, leader))
             elif not partition.leaving:
                 idle.append((partition, leader))
@@ -95,6 +105,8 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
         step = _after_stand_in(situation, partition, budget)
         if step is not None and (budget.recall() if isinstance(step, ChangeLeaving) else budget.take(step)):
             yield step
+        elif step is None and (blocking := _in_the_way(situation, partition)) is not None and budget.vacate():
+            yield ChangeLeaving(partition.id, (*partition.leaving, blocking.replica))
     yield from _more(situation, [partition for partition, _ in idle], budget)
     yield from _begun(situation, [partition for partition, _ in idle], budget)
 
@@ -177,7 +189,7 @@ def _was_there(partition: Partition, place: ReplicaPlace) -> bool:
 
 
 def _after_stand_in(situation: Situation, partition: Partition, budget: Budget) -> AddReplica | ChangeLeaving | None:
-    """Replace a voting log replica with a full replica, if the lost one has not returned.
+    """Replace a log replica, voting or gone, with a full replica, if the lost one has not returned.
 
     A replica that was abandoned during its node's outage is resumed in preference to a new one. If it shares a zone
     with another voter, it is resumed only when no node is free.
@@ -195,11 +207,29 @@ def _after_stand_in(situation: Situation, partition: Partition, budget: Budget) 
     apart = [place for place in begun if place.zone not in staying]
     nodes = choose(situation, partition, stand_ins, budget.planned, last_resort=True)
     if apart or (begun and not nodes):
-        wanted = [place.replica for place in partition.wanted_voters if place.replica != stand_ins[0]]
+        wanted = [place.replica for place in partition.wanted_voters if place.replica not in stand_ins[:1]]
         return ChangeLeaving(partition.id, _all_but(partition, [*wanted, (apart or begun)[0].replica]))
     if nodes:
         return AddReplica(partition.id, nodes[0], (*partition.leaving, *stand_ins), MembershipChange.REPLACE)
     return None
+
+
+def _in_the_way(situation: Situation, partition: Partition) -> ReplicaPlace | None:
+    """The log replica on the only node that could take the full replica. A node holds one replica of a partition.
+
+    Without it, writes need both other voters until the rebuild ends, so both must be live.
+    """
+    wanted, health = partition.wanted_voters, situation.health
+    stand_ins = [place for place in wanted if place.log_only]
+    if len(stand_ins) != 1 or len(wanted) < VOTERS or any(place.node not in health.live for place in wanted):
+        return None
+    (stand_in,) = stand_ins
+    spare = set(situation.topology.nodes) - health.lost - kept_nodes(partition, (stand_in.replica,))
+    return (
+        stand_in
+        if not spare and situation.is_usable(stand_in) and situation.has_room(stand_in.node, partition)
+        else None
+    )
 
 
 def _more(situation: Situation, idle: list[Partition], budget: Budget) -> Iterator[AddReplica]:

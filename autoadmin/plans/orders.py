@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trizone.autoadmin.actions import AdoptMembers, ReleaseReplicas, Step, TakeVersion
-from trizone.autoadmin.plans.situation import VOTERS, Situation
+from trizone.autoadmin.plans.situation import VOTERS, Situation, has_vacated
 from trizone.autoadmin.view import LeaderSeen, View
 from trizone.cluster.topology import Partition, PartitionState, Topology
 
@@ -58,7 +58,7 @@ def _released(partition: Partition, leader: LeaderSeen) -> tuple[int, ...]:
     A full replica is kept, at least as a spare copy, until the partition has enough other full voters.
     """
     full = [place for place in partition.replicas if place.replica in leader.voters and not place.log_only]
-    enough = len(full) >= min(VOTERS, len(partition.wanted_voters))
+    enough = len(full) >= (VOTERS if has_vacated(partition) else min(VOTERS, len(partition.wanted_voters)))
     return tuple(
         place.replica
         for place in partition.replicas

@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 
 from trizone.autoadmin.health import Health, health
 from trizone.autoadmin.view import LeaderSeen, View
-from trizone.cluster.topology import NodePlace, Partition, PartitionState, ReplicaPlace, Topology
+from trizone.cluster.topology import MembershipChange, NodePlace, Partition, PartitionState, ReplicaPlace, Topology
 
 VOTERS = 3
 
@@ -101,6 +101,11 @@ class Situation:
         return leader.joint or any(place.replica not in leader.voters for place in partition.wanted_voters)
 
 
+def has_vacated(partition: Partition) -> bool:
+    """Whether a log replica gave up its node in a repair. A recovery by force leaves one voter, not two."""
+    return partition.change is MembershipChange.REPLACE and len(partition.wanted_voters) == VOTERS - 1
+
+
 def choose(
     situation: Situation,
     partition: Partition,
@@ -119,7 +124,7 @@ def choose(
     nodes = left(situation, partition, without)
     able = situation.health.usable
     if last_resort and not nodes:
-        kept = _kept(partition, without)
+        kept = kept_nodes(partition, without)
         nodes = [node for node in situation.topology.nodes.values() if node.id not in kept]
         able = situation.health.live - situation.health.lost
     busy = _nodes_of(partition)
@@ -141,12 +146,12 @@ def left(situation: Situation, partition: Partition, without: Collection[int]) -
     new one votes are excluded, since waiting for them would deadlock.
     """
     taken = {place.zone for place in partition.wanted_voters if place.replica not in without}
-    kept = _kept(partition, without)
+    kept = kept_nodes(partition, without)
     nodes = [node for node in situation.topology.nodes.values() if node.id not in kept and not _is_out(situation, node)]
     return [node for node in nodes if node.zone not in taken] or nodes
 
 
-def _kept(partition: Partition, without: Collection[int]) -> set[int]:
+def kept_nodes(partition: Partition, without: Collection[int]) -> set[int]:
     """Nodes that keep their replica until another one votes.
 
     This excludes non-voting log replicas and replicas with a drop order, which are dropped immediately.

@@ -387,7 +387,10 @@ class World:
         holders = [self.holder(partition, voter) for voter in after.voters]
         places = [holder.place.id for holder in holders if holder is not None]
         assert len(set(places)) == len(places), self.describe()
-        assert len(after.voters) == 3, self.describe()
+        gone = set(before.voters) - set(after.voters)
+        assert len(after.voters) == 3 or (len(after.voters) == 2 and gone <= self.truths[partition].log_only), (
+            self.describe()
+        )
 
 
 def _next(members: Members, record: Partition, caught_up: Callable[[int], bool]) -> Members:

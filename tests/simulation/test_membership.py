@@ -164,6 +164,25 @@ def test_a_lost_nodes_replicas_are_made_anew(restarts: bool) -> None:
     run((1, 3, 1), story, seed=4)
 
 
+def test_full_replicas_take_the_node_of_log_replicas_when_the_other_spare_node_is_lost() -> None:
+    async def story(made: MovingCluster) -> None:
+        await made.write(300)
+        await made.node("node-b").crash()
+        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        stand_in = log_replicas(made)[0]
+        spares = [
+            member for member in made.cluster.nodes if member.name.startswith("node-b") and member.name != "node-b"
+        ]
+        await next(member for member in spares if stand_in not in made.hosted(member.name)).crash()
+        await made.write(50)
+        assert await made.cluster.until(lambda: full_voters(made) == [3, 3, 3], MOVE_SECONDS), made.told()
+        await made.check_items()
+        made.cluster.start()
+        await made.right()
+
+    run((1, 3, 1), story, seed=4)
+
+
 def serves(partition: int) -> Callable[[HostedReplica], bool]:
     return lambda hosted: hosted.partition_id == partition and hosted.serving
 

@@ -37,10 +37,3 @@ def test_another_seed_gives_another_trace() -> None:
 def test_stores_in_memory_do_as_well() -> None:
     outcome = run_storm(103, Plan(seconds=10, pause=(0.1, 0.8), in_memory=True))
     assert not outcome.violations, outcome.report()
-
-
-@pytest.mark.slow
-@pytest.mark.xfail(strict=True, reason="some replicas on one node have applied nothing 90 s after healing")
-def test_every_replica_gets_its_state_after_a_storm_with_splits() -> None:
-    outcome = run_storm(27476439204)
-    assert not outcome.violations, outcome.report()

@@ -113,9 +113,58 @@ def test_a_full_replica_that_was_given_up_is_gone_on_with_once_its_node_is_back(
     now = _silence(scene, full.node)
     assert _only(scene, now) == ChangeLeaving(1, (gone.replica, full.replica))
     scene.perform(ChangeLeaving(1, (gone.replica, full.replica)))
-    assert scene.members_steps(now) == [], "nobody is there to take it"
     scene.report([node for node in scene.catalog.topology.nodes if node != gone.node], now)
     assert _only(scene, now) == ChangeLeaving(1, (gone.replica, log.replica))
+
+
+def _vacated() -> tuple[Scene, ReplicaPlace, ReplicaPlace, float]:
+    """The other spare node is lost too, so the log replica has left; the lost and the log replica, and when."""
+    scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
+    now = _silence(scene, _free_in_c(scene, gone, log))
+    step = _only(scene, now)
+    assert step == ChangeLeaving(1, (gone.replica, log.replica))
+    scene.perform(step)
+    assert scene.members_steps(now) == [], "it votes yet"
+    scene.vote(1, 5, [place.replica for place in scene.partition().wanted_voters])
+    scene.report(list(scene.view.nodes), now)
+    step = _only(scene, now)
+    assert step == ReleaseReplicas(1, (log.replica,), 5), "the lost replica is kept"
+    scene.perform(step)
+    assert scene.members_steps(now) == [], "its node has not dropped it yet"
+    scene.put(replace(scene.partition(), dropping=()))
+    return scene, gone, log, now
+
+
+def test_a_log_replica_on_the_only_node_left_makes_way_for_the_full_one() -> None:
+    scene, gone, log, now = _vacated()
+    assert _only(scene, now) == AddReplica(1, log.node, (gone.replica,), MembershipChange.REPLACE)
+
+
+def test_the_lost_replica_is_resumed_if_it_returns_after_the_log_replica_has_left() -> None:
+    scene, gone, _, now = _vacated()
+    scene.report([gone.node], now)
+    assert _only(scene, now) == ChangeLeaving(1, ())
+
+
+def test_a_log_replica_stays_while_writes_need_its_vote() -> None:
+    scene, gone, log = _standing_in([*nodes(1), *TWO_MORE_IN_C], "c")
+    now = _silence(scene, _free_in_c(scene, gone, log))
+    full = [place for place in scene.partition().wanted_voters if not place.log_only]
+    scene.view = scene.view.without(next(place.node for place in full if place.replica != scene.leads[1]))
+    assert scene.members_steps(now) == []
+
+
+def test_no_more_log_replicas_make_way_than_rebuilds_can_start() -> None:
+    """Children of a split inherit a log replica, and no lost one."""
+    scene = Scene([*(node for node in nodes(1) if node.zone != "c"), TWO_MORE_IN_C[0]], 5)
+    for partition in scene.catalog.topology.partitions.values():
+        scene.put(replace(partition, replicas=tuple(replace(p, log_only=p.zone == "c") for p in partition.replicas)))
+    scene.lead_elsewhere(20)
+    scene.report(list(scene.catalog.topology.nodes), LAST_REPORT)
+    steps = scene.members_steps(LAST_REPORT)
+    assert [type(step) for step in steps] == [ChangeLeaving] * RULES.rebuilds_at_once
+    scene.perform(*steps)
+    assert scene.members_steps(LAST_REPORT) == []
 
 
 @pytest.mark.parametrize("again_a_member", [False, True])
