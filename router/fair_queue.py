@@ -111,7 +111,7 @@ class FairQueue(Generic[_Request]):
             is_first = not flow.in_flight and weight <= FIRST_WEIGHT_MAX
             if flow.used >= FLOW_WEIGHT or pool.used >= (pool.limit * 1.5 if is_first else pool.limit):
                 continue
-            if pool is self._heavy and (light_only or (replies_pile_up and not is_first)):
+            if pool is self._heavy and (light_only or (replies_pile_up and flow.in_flight)):
                 continue
             ticket = self._pop(flow)
             waited = now - ticket.since

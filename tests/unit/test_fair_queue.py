@@ -124,3 +124,15 @@ def test_many_values_and_members_weigh_more_than_their_bytes():
     assert 300_000 < text < 310_000 < values / 5
     keys = {"RequestItems": {"orders": {"Keys": [{"id": {"S": "1"}}] * 100}}}
     assert estimate("BatchGetItem", keys)[1] > 20 * WEIGHT_MIN
+
+
+@pytest.mark.parametrize("weight", [MIB, 3 * MIB])
+def test_a_flow_runs_one_heavy_request_at_a_time_while_replies_pile_up(weight):
+    queue = FairQueue()
+    for number in range(2):
+        queue.add(number, "flow", 100, weight, 0.0)
+    for number in range(2):
+        (ticket,) = [ticket for ticket, _ in queue.take(0.0, replies_pile_up=True)]
+        assert ticket.request == number
+        assert not list(queue.take(0.0, replies_pile_up=True))
+        queue.finish(ticket, 0, 0.0)
