@@ -269,3 +269,32 @@ async def test_a_beat_passes_a_large_batch_once_the_feature_level_allows(
         link.beat()
         await settle()
         assert (control.sent.qsize(), live.sent.qsize()) == ((1, 0) if passes else (0, 1))
+
+
+async def test_a_large_batch_that_needs_longer_is_not_sent_again_forever() -> None:
+    """Each new stream begins with a small probe, whose quick answer says nothing about large batches."""
+    replica, now = Replica(), 0.0
+
+    async def survives(size: int, seconds: float) -> bool:
+        nonlocal now
+        async with asyncio.timeout(5):
+            while (pipe := cast("Pipe", link._live._stream)) is None or pipe.closed.is_set():  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+        replica.append_for = lambda peer, _: Append(OURS, peer, 1, 0, 0, (Entry(1, 1, bytes(size)),), 0)
+        link.wake(cast("Any", replica), THEIRS)
+        batch = await pipe.next_appends()
+        now += seconds
+        link.beat()
+        pipe.answer(batch.sequence, ACCEPTED)
+        await settle()
+        return not pipe.closed.is_set()
+
+    async with linked(replica, lambda: now) as (link, _):
+        assert not await survives(BATCH_BYTES, 5)
+        assert await survives(0, 0)
+        assert await survives(BATCH_BYTES, 5)
+        assert await survives(BATCH_BYTES, 5)
+        assert not await survives(0, 5), "a small batch was lost"
+        assert not await survives(BATCH_BYTES, 60)
+        assert await survives(BATCH_BYTES, 0)
+        assert not await survives(BATCH_BYTES, 5), "the link is fast again"
