@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Container
+import logging
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from urllib.parse import parse_qs
 
@@ -18,6 +19,10 @@ LARGE_FAMILY_SAMPLES = 200
 READ_SECONDS = 5.0
 _REASONS = {200: "OK", 400: "Bad Request", 404: "Not Found", 405: "Method Not Allowed", 503: "Service Unavailable"}
 _TEXT = "text/plain; charset=utf-8"
+_IGNORED_MAX = 8
+"""So many unknown forms of /readyz are logged. They are not refused: probes may add parameters of their own."""
+
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -48,6 +53,7 @@ class StatusServer:
         self._isolation = isolation
         self._server: asyncio.Server | None = None
         self._address = ""
+        self._ignored: set[str] = set()
 
     @property
     def address(self) -> str:
@@ -102,7 +108,11 @@ class StatusServer:
                 return await self._readiness(parse_qs(query.decode("latin-1"), keep_blank_values=True))
         return _StatusResponse(404, b"there are /metrics, /healthz and /readyz\n")
 
-    async def _readiness(self, forms: Container[str]) -> _StatusResponse:
+    async def _readiness(self, forms: Collection[str]) -> _StatusResponse:
+        for form in forms:
+            if form not in ("connected", "synced", *self._ignored) and len(self._ignored) < _IGNORED_MAX:
+                self._ignored.add(form)
+                _log.warning("/readyz ignores the parameter %.40r; use ?connected or ?synced", form)
         if not self._ready():
             return _StatusResponse(503, b"not ready yet\n")
         if "connected" in forms and self._isolation is not None and (reason := await self._isolation()):

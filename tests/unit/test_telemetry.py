@@ -174,3 +174,17 @@ async def test_only_the_connected_probe_asks_for_peers() -> None:
     answers = [(await _exchange(server, b"GET /readyz%b HTTP/1.1\r\n\r\n" % form))[0] for form in forms]
     assert answers == [200, 200, 503, 200]
     await server.stop()
+
+
+async def test_an_unknown_form_of_readiness_is_served_and_logged_once(
+    served: tuple[StatusServer, Readiness], caplog: pytest.LogCaptureFixture
+) -> None:
+    server, readiness = served
+    readiness.ready = True
+    for query in (b"", b"synced&connected=1", b"conected", b"conected"):
+        assert await _exchange(server, b"GET /readyz?%b HTTP/1.1\r\n\r\n" % query) == (200, b"ready\n")
+    (warning,) = caplog.messages
+    assert "conected" in warning
+    for number in range(20):
+        await _exchange(server, b"GET /readyz?%d HTTP/1.1\r\n\r\n" % number)
+    assert len(caplog.messages) < 10
