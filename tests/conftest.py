@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import settings
 
 # How long an example takes says something of the machine, not of the code: bounds on time belong in benchmarks.
-settings.register_profile("trizone", deadline=None)
+settings.register_profile("trizone", deadline=None, derandomize=True)
 settings.load_profile("trizone")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Every run tries the same examples, unless `--hypothesis-seed` asks for others."""
+    if config.getoption("hypothesis_seed", None) is not None:
+        settings.register_profile("trizone", deadline=None, derandomize=False)

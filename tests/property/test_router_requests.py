@@ -8,7 +8,7 @@ from functools import cache
 from typing import Any, cast
 
 import orjson
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.unit.router_fakes import ManualClock
@@ -191,8 +191,12 @@ requests = st.sampled_from(sorted(REGISTRY)).flatmap(
 
 
 @given(requests, st.booleans())
+@example(("UntagResource", {"ResourceArn": NAMES[-1], "TagKeys": ["a"]}), True)
 @settings(max_examples=600, deadline=None)
 def test_almost_right_requests(request: tuple[str, Any], empty: bool) -> None:
     answer = asyncio.run(answered(*request, empty))
     assert answer.status in (200, 400, 503), answer.body
-    assert isinstance(orjson.loads(answer.body), dict)
+    if answer.status == 200 and request[0] in ("TagResource", "UntagResource"):
+        assert answer.body == b""
+    else:
+        assert isinstance(orjson.loads(answer.body), dict)
