@@ -46,7 +46,10 @@ def list_page(settings: Settings, key: S3Key, bucket: str, prefix: str, token: s
         page = ElementTree.fromstring(body)
     except (HTTPException, ElementTree.ParseError) as error:
         raise OSError(f"The listing is damaged: {error!r}") from error
-    return list(map(_object, page.iterfind("{*}Contents"))), page.findtext("{*}NextContinuationToken", "")
+    token = page.findtext("{*}NextContinuationToken", "")
+    if page.tag.rpartition("}")[2] == "Error" or (page.findtext("{*}IsTruncated") == "true" and not token):
+        raise OSError(f"The listing is incomplete: {body[:400].decode(errors='replace')}")
+    return list(map(_object, page.iterfind("{*}Contents"))), token
 
 
 def _object(entry: ElementTree.Element) -> ObjectInfo:

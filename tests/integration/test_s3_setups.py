@@ -17,6 +17,7 @@ from tests.integration.test_transfers import ended, lines, new_table, start_impo
 from trizone import Cluster
 from trizone.cluster.clock import SystemClock
 from trizone.cluster.objects.storage import ConfiguredStorage
+from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.cluster.random_source import SeededRandom
 from trizone.cluster.settings import Settings
 from trizone.router.formats.manifests import FILES, Export, data_files
@@ -25,6 +26,10 @@ from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
 BUCKETS: dict[str, dict[str, bytes]] = defaultdict(dict)
 REFUSED: list[str] = []
+BAD_PAGES = {
+    "no-token": b"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+    "no-listing": b"<Error><Code>InternalError</Code></Error>",
+}
 FORBIDDEN = {"write-only": ("GET", "DELETE"), "no-delete": ("DELETE",)}
 
 
@@ -50,7 +55,9 @@ class S3(BaseHTTPRequestHandler):
                 return 400, b"<Error><Code>InvalidRequest</Code><Message>%b</Message></Error>" % problem
             objects[key] = body
             return 200, b""
-        if not key and name == "no-delimiter":
+        if not key and name in BAD_PAGES and dict(parse_qsl(url.query)).get("prefix") == "orders":
+            return 200, BAD_PAGES[name]
+        if not key and name in ("no-delimiter", *BAD_PAGES):
             query = dict(parse_qsl(url.query))
             if query.get("prefix", "/")[-1] != "/" and not self.is_signed():
                 return 403, b""
@@ -142,6 +149,14 @@ def test_a_key_with_an_empty_segment_fails_only_the_imports_that_match_it(client
     assert ended(client, start_import(client, bucket, "orders"))["ImportedItemCount"] == 3
     for prefix in ("", "lo", "logs/"):
         assert "logs//" in ended(client, start_import(client, bucket, prefix))["FailureMessage"]
+
+
+@pytest.mark.parametrize("bucket", BAD_PAGES)
+async def test_an_incomplete_listing_by_the_full_prefix_is_an_error(settings, bucket):
+    BUCKETS[bucket] = {"logs//today.txt": b"1", "orders.json": b"2"}
+    store = ConfiguredStorage(Settings(cluster_id="c", **settings)).bucket(bucket)
+    with pytest.raises(StoreUnavailableError, match="listing is incomplete"):
+        _ = [each async for each in store.list("orders")]
 
 
 @pytest.mark.parametrize(("bucket", "resumed_at"), [("plain", b"2"), ("write-only", b"")])
