@@ -14,6 +14,7 @@ from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.forks import inherit_cluster_backups, with_fork
 from trizone.autoadmin.archive.needs import Needs
+from trizone.autoadmin.archive.pins import PINS
 from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.cluster.archive import names
@@ -53,6 +54,7 @@ class Archiver:
         self._copy: CatalogCopy | None = None
         self._supervised = Tasks()
         self._problem = ""
+        self._logged_pins: set[str] = set()
         self._began = context.clock.wall()
         self.tables: dict[int, TableArchiver] = {}
 
@@ -107,7 +109,25 @@ class Archiver:
             if needs.get(table) != before.get(table):
                 archiver.wake()
         await claim.check(within_s=IDLE_CHECK_S)
+        await self._keep_pins(claim)
         await self._copy_catalog(claim)
+
+    async def _keep_pins(self, claim: FolderClaim) -> None:
+        if claim.fork and (any(each.needs_pin for each in self.tables.values()) or self._is_read(claim.fork.parents)):
+            await claim.pins.hold(self._context.settings.archive_grace_period)
+        else:
+            await claim.pins.release()
+        await claim.look_at_pins(IDLE_CHECK_S)
+        reports = set(self._pin_reports())
+        for report in sorted(reports - self._logged_pins):
+            _log.warning("%s", report)
+        self._logged_pins = reports
+
+    def _is_read(self, roots: tuple[str, ...]) -> bool:
+        """A job stays with the folder that its source had when it began."""
+        jobs = JOBS.all(self._context.control.topology.records).values()
+        sources = (job.details(ReadingJob).archived for job in jobs if job.running)
+        return any(source and source.root in roots for source in sources)
 
     async def _take_claim(self) -> tuple[FolderClaim, list[int]]:
         """Also returns the tables that have a manifest."""
@@ -155,7 +175,7 @@ class Archiver:
                     await claim.put(key, document)
                 self._copy = copy
             self._copied_at = topology.at
-        if is_due:
+        if is_due and not claim.pins.holders:
             await self._expire_cluster_backups(claim)
 
     async def _expire_cluster_backups(self, claim: FolderClaim) -> None:
@@ -173,12 +193,20 @@ class Archiver:
         if self._problem:
             yield self._problem
         yield from self._fork_report()
+        yield from self._pin_reports()
         for table_id, each in self.tables.items():
             table = self._context.control.topology.table(table_id)
             name = f"Deleted table {table_id}" if table is None else f"Table {table.name}"
             yield from (f"{name}: {problem}" for problem in each.problems())
         yield from self._failed_jobs()
         yield from self._moved_backups()
+
+    def _pin_reports(self) -> Iterator[str]:
+        for fork in sorted(self._claim.pins.holders if self._claim else ()):
+            yield (
+                f"The fork clusters/{fork} is still copying from this history, so deleted backups and expired changes "
+                f"keep their space. If you no longer need that cluster, stop it and delete {PINS}{fork} in the archive"
+            )
 
     def _moved_backups(self) -> Iterator[str]:
         for key, backup in BACKUPS.all(self._context.control.topology.records).items():

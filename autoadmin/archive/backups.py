@@ -72,6 +72,10 @@ class BackupKeeper:
         now = self._context.clock.boottime()
         return [text for at, text in self._failures.values() if now - at < TRY_AGAIN_S]
 
+    def due(self, backups: dict[str, Backup]) -> dict[str, Backup]:
+        """Without those that failed lately."""
+        return {key: backup for key, backup in backups.items() if key not in self._failures}
+
     async def close(self) -> None:
         """Stop reading."""
         reading, self._reading = self._reading, None
@@ -86,12 +90,9 @@ class BackupKeeper:
         if needs.creating or needs.unlisted or self._reading or self._failures:
             now = self._context.clock.boottime()
             self._failures = {key: each for key, each in self._failures.items() if now - each[0] < TRY_AGAIN_S}
-            creating, unlisted = self._due(needs.creating), self._due(needs.unlisted)
+            creating, unlisted = self.due(needs.creating), self.due(needs.unlisted)
             with contextlib.suppress(NoRoomToCopyError):
                 self.is_busy = await self._finish(creating) or await self._adopt(unlisted)
-
-    def _due(self, backups: dict[str, Backup]) -> dict[str, Backup]:
-        return {key: backup for key, backup in backups.items() if key not in self._failures}
 
     async def _record_deletions(self, deleted: dict[str, str]) -> None:
         await self._writer.claim.renew()

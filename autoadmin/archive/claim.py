@@ -17,6 +17,7 @@ from typing import Final, NoReturn
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.needs import needs_of
+from trizone.autoadmin.archive.pins import Pins
 from trizone.autoadmin.catalog import Catalog, CatalogChange
 from trizone.autoadmin.executor import Control
 from trizone.autoadmin.member import NotLeader
@@ -73,6 +74,7 @@ class FolderClaim:
         """Once this is set, the claim writes nothing more."""
         self.has_histories = control.topology.enabled(Feature.ARCHIVE_HISTORIES)
         """Below that level, an older version may lead next, and would drop the claims from the catalog."""
+        self.pins = Pins(store, clock, root)
         self._control = control
         self._prefix = names.root_prefix(root.name)
         self._name = ""
@@ -82,6 +84,7 @@ class FolderClaim:
         self._renewed_at = (0, 0)
         self._marker = _Shared(self._find_marker, clock)
         self._claims = _Shared(self._compare_claims, clock)
+        self._pin_look = _Shared(self.pins.look, clock)
         self._renewal = _Shared(self._renew, clock)
 
     @property
@@ -156,6 +159,10 @@ class FolderClaim:
         """As `check`, after an upload that must not have gone to an empty mount point."""
         await self._marker.now()
         await self.check()
+
+    async def look_at_pins(self, within_s: float = CHECKED_S) -> None:
+        """Update `pins.holders`, unless they are that recent."""
+        await self._pin_look.recently(within_s)
 
     async def renew(self) -> None:
         """Make what is written next foreign to every copy of the cluster that lacks the present catalog."""

@@ -1,7 +1,8 @@
 """Deletes one table's objects that nothing names any more.
 
 Objects are named by the last two manifests, by each backup's manifest, and by retired manifests. A backup counts until
-the grace period after its recorded deletion has passed, whether the catalog lists it or not.
+the grace period after its recorded deletion has passed, whether the catalog lists it or not. While a fork pins
+the history, no grace period ends, and all objects from before the pin stay.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class _Named:
     retired: set[str] = field(default_factory=set)
     floor: str = ""
     unknown: set[str | Period] = field(default_factory=set)
-    """The unreadable documents that are still needed, and the periods that the manifest lacks."""
+    """The unreadable documents that are still needed, the periods that the manifest lacks, and the forks with a pin."""
     backup_sizes: dict[str, int] = field(default_factory=dict)
 
 
@@ -56,6 +57,7 @@ class Sweeper:
         self._garbage: list[str] = []
         self._floor = ""
         self._unknown: set[str | Period] = set()
+        self._pinned_by: frozenset[str] = frozenset()
         self.missing_backups: set[str] = set()
         self.backup_bytes = 0
         """The size of the runs that only backups need."""
@@ -87,7 +89,8 @@ class Sweeper:
         """Do what is due. `in_use` are the runs of work in progress. A job may hold an older manifest."""
         is_due = self._due_at is not None and self._due_at <= self._clock.boottime()
         has_expired = self._oldest_retired is not None and self._has_expired(self._oldest_retired)
-        if not (is_due or has_expired) or self._garbage or needs.is_read:
+        is_unpinned = not self._pinned_by <= self._writer.claim.pins.holders
+        if not (is_due or has_expired or is_unpinned) or self._garbage or needs.is_read:
             self._backups.unread.clear()
         elif await self._backups.read_ahead(self._writer.saved.damaged):
             await self._find_garbage(needs, {run.name for run in in_use})
@@ -98,19 +101,23 @@ class Sweeper:
             self._garbage.pop()
 
     def _has_expired(self, retired_at: int) -> bool:
-        return self._context.now_ms() - retired_at >= self._context.grace_s * 1000
+        is_old = self._context.now_ms() - retired_at >= self._context.grace_s * 1000
+        return is_old and not self._writer.claim.pins.holders
 
     async def _find_garbage(self, needs: Needs, in_use: set[str]) -> None:
         """Only names below a durable manifest's qualify: a later leader may own the others."""
         writer, folder, named = self._writer, self._folder, _Named(in_use)
         await writer.claim.check(fresh=True)
         await self._retire_other_manifests()
+        await writer.claim.look_at_pins()
         retired = await self._expire(needs)
         await self._add_backups(named, needs, {each.name for each in retired})
         named.unknown.update(await self._add_manifest(named.needed, writer.saved), needs.missing_from(writer.saved))
         self.backup_bytes = await self._backup_bytes(named)
         await self._add_manifest(named.retired, writer.spare)
         await self._add_retired(named, retired)
+        pinned_by = writer.claim.pins.holders
+        named.unknown |= pinned_by
         is_whole = not named.unknown
         if is_whole or not named.unknown <= self._unknown:
             self._floor = "" if is_whole else writer.saved_name
@@ -120,6 +127,7 @@ class Sweeper:
         kept = named.needed | named.retired
         self._age([name for name in stored if name not in kept and floor < name < writer.saved_name])
         self._oldest_retired, self._objects = min((each.time for each in retired), default=None), len(kept)
+        self._pinned_by = pinned_by
         self.is_empty = not (kept or retired or floor or self._unnamed_since)
 
     def _age(self, unnamed: list[str]) -> None:

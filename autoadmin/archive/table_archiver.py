@@ -21,6 +21,7 @@ from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.autoadmin.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
+from trizone.cluster.archive.records import Backup
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.dynamo.errors import ApiError
 
@@ -72,8 +73,18 @@ class TableArchiver:
     @property
     def is_inheriting(self) -> bool:
         """Whether it still needs objects in a parent's folder."""
-        sources = (backup.source for backup in self._needs().unlisted.values())
-        return not self._writer.is_open or self.manifest.inherited or any(at and at.root != self.root for at in sources)
+        return self._inherits(self._needs().unlisted)
+
+    @property
+    def needs_pin(self) -> bool:
+        """The same, but a backup that is lost already must not keep a parent's space for ever."""
+        return self._inherits(self._backups.due(self._needs().unlisted))
+
+    def _inherits(self, unlisted: dict[str, Backup]) -> bool:
+        if not self._writer.is_open:
+            return (fork := self._writer.claim.fork) is not None and self._table < fork.next_table
+        sources = (backup.source for backup in unlisted.values())
+        return self.manifest.inherited or any(at and at.root != self.root for at in sources)
 
     def problems(self) -> Iterator[str]:
         """For the operator, without the table's name."""

@@ -81,6 +81,7 @@ class Upkeep:
             if len(kept.lists) < len(saved.lists) or len(kept.runs) < len(saved.runs):
                 await self._writer.retire_saved()
                 self._sweeper.soon()
+                self._uncopied = []  # a fork must not wait for space to copy what it no longer needs
             await self._writer.save(replace(kept, recovery_since=since))
             await self._writer.settle()
 

@@ -1,0 +1,65 @@
+"""A fork pins its parents until it has copied what it inherits. A pinned history lets nothing expire.
+
+A pin is the empty object `pins/FORK/PARENT/UNTIL`, so it may use a disk's reserve, and one listing finds all pins.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trizone.cluster.archive.folder import names_in
+from trizone.cluster.archive.records import ArchiveRoot
+from trizone.cluster.clock import Clock
+from trizone.cluster.objects.store import ObjectStore, ObjectStoreError, StoreUnavailableError
+
+PINS: Final = "pins/"
+LASTS_MIN_S: Final = 60.0
+RENEWALS: Final = 24
+"""How often a pin is renewed in the time that it lasts."""
+_PIN: Final = re.compile(r"[^/]+/[^/]+/[0-9]{14}")
+
+
+class Pins:
+    """Those of one history, and those on it. Every coroutine raises ObjectStoreError."""
+
+    def __init__(self, store: ObjectStore, clock: Clock, root: ArchiveRoot) -> None:
+        self._store = store
+        self._clock = clock
+        self._root = root
+        self._renewed_at = float("-inf")
+        self._may_exist = root.fork is not None
+        self.holders: frozenset[str] = frozenset()
+        """The forks that pinned this history at the last look."""
+
+    async def look(self) -> None:
+        """Update `holders`."""
+        now_ms, pins = self._clock.wall() * 1000, (name.split("/") for name in await names_in(self._store, PINS, _PIN))
+        self.holders = frozenset(fork for fork, root, until in pins if root == self._root.name and int(until) > now_ms)
+
+    async def hold(self, seconds: float) -> None:
+        """Pin all parents for so long, unless that was done lately."""
+        now, seconds = self._clock.wall(), max(seconds, LASTS_MIN_S)
+        if abs(now - self._renewed_at) < seconds / RENEWALS:
+            return
+        self._may_exist = True
+        try:
+            for parent in self._root.lineage[1:]:
+                prefix = f"{PINS}{self._root.name}/{parent}/"
+                earlier = sorted([each.key async for each in self._store.list(prefix)])
+                await self._store.put(key := f"{prefix}{int((now + seconds) * 1000):014d}", b"")
+                for other in earlier[:-1]:  # a listing can miss both a new object and the one that it replaces
+                    if other != key and _PIN.fullmatch(other.removeprefix(PINS)):
+                        await self._store.delete(other)
+        except ObjectStoreError as error:
+            raise StoreUnavailableError(
+                f"The cluster cannot renew its pin, so its former history may delete what it has not copied: {error}"
+            ) from error
+        self._renewed_at = now
+
+    async def release(self) -> None:
+        """Delete this history's pins, also those of earlier leaders."""
+        for name in await names_in(self._store, PINS, _PIN) if self._may_exist else ():
+            if name.startswith(f"{self._root.name}/"):
+                await self._store.delete(PINS + name)
+        self._may_exist, self._renewed_at = False, float("-inf")
