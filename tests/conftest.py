@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+
 import pytest
 from hypothesis import settings
 
@@ -14,3 +16,8 @@ def pytest_configure(config: pytest.Config) -> None:
     """Every run tries the same examples, unless `--hypothesis-seed` asks for others."""
     if config.getoption("hypothesis_seed", None) is not None:
         settings.register_profile("trizone", deadline=None, derandomize=False)
+
+
+def pytest_collection_finish() -> None:
+    """Thousands of collected tests live to the end. Every full garbage collection would visit them again."""
+    gc.freeze()

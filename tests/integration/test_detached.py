@@ -204,6 +204,7 @@ def test_the_disk_space_that_a_first_start_asks_for_is_enough(tmp_path):
     assert ended.returncode == 0, ended.stderr
 
 
+@pytest.mark.slow
 def test_a_cluster_started_with_closed_streams_keeps_its_lock(tmp_path):
     up = trizone_command("up", "-d", "--port", "0", "--data", str(tmp_path), "--set", "log_segment_bytes=1048576")
     subprocess.run(["/bin/sh", "-c", 'exec "$@" <&- >&-', "sh", *up], check=True, timeout=90)

@@ -154,6 +154,7 @@ def records(regions: Regions, region: str, name: str) -> list[Any]:
     return found
 
 
+@pytest.mark.slow
 def test_a_replica_that_is_removed_is_deleted_and_can_be_added_again(east: Any, west: Any) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "a"}})
@@ -181,6 +182,7 @@ def test_a_region_leaves_by_deleting_its_table(east: Any, west: Any) -> None:
     assert get(east, name, "a")
 
 
+@pytest.mark.slow
 def test_only_the_region_that_expires_an_item_sends_its_delete(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     west.update_time_to_live(TableName=name, TimeToLiveSpecification={"Enabled": True, "AttributeName": "expires"})

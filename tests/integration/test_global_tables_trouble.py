@@ -71,6 +71,7 @@ def status(regions: Regions, region: str, name: str) -> regions_pb2.LinkStatus:
     return next(link for link in found.links if link.table == name)
 
 
+@pytest.mark.slow
 def test_a_link_that_was_down_catches_up_from_where_it_was(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     east.put_item(TableName=name, Item={"pk": {"S": "before"}})
@@ -108,6 +109,7 @@ def test_of_two_replicators_one_carries_on_when_the_other_dies(east: Any, west: 
     until("so does the first, started anew", lambda: get(west, name, "c"))
 
 
+@pytest.mark.slow
 def test_a_leader_that_changes_loses_and_doubles_nothing(east: Any, west: Any, regions: Regions) -> None:
     name = global_table(east, west)
     for round_ in range(4):
@@ -148,6 +150,7 @@ def with_lasting_tombstones(tmp_path):
         yield regions
 
 
+@pytest.mark.slow
 def test_a_comparison_finds_and_mends_what_differs(with_lasting_tombstones) -> None:
     regions = with_lasting_tombstones
     east, west = regions.client(EAST), regions.client(WEST)

@@ -238,6 +238,7 @@ def test_settings_that_do_not_exist_stop_a_service(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("lose", [lambda segment: os.truncate(segment, 0), os.unlink], ids=["emptied", "deleted"])
+@pytest.mark.slow
 def test_a_node_whose_log_was_lost_says_so(tmp_path: Path, lose: Callable[[Path], None]) -> None:
     data = tmp_path / "data"
     with running("--port", "0", "--data", str(data)) as up:
@@ -258,6 +259,7 @@ def test_a_node_whose_log_was_lost_says_so(tmp_path: Path, lose: Callable[[Path]
         eventually(lambda: pids_of(data).get("us-east-1b-1"))
 
 
+@pytest.mark.slow
 def test_a_record_that_rotted_in_every_store_comes_back_from_the_log(tmp_path: Path) -> None:
     data, name = tmp_path / "data", "to be damaged " * 10
     with running("--port", "0", "--data", str(data)) as up:

@@ -40,6 +40,7 @@ def client(endpoint: str, region: str) -> Any:
     )
 
 
+@pytest.mark.slow
 def test_a_region_that_is_killed_gets_what_it_missed_and_sends_what_it_had(tmp_path: Path) -> None:
     data, name = tmp_path / "data", "orders"
     with ExitStack() as stack:

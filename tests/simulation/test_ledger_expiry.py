@@ -41,7 +41,7 @@ def _violations(seed):
     return run_scenario(partial(ExpiringBursts, seed), nullcontext).violations
 
 
-@pytest.mark.parametrize("seed", [*SEEDS[:3], *(pytest.param(seed, marks=pytest.mark.slow) for seed in SEEDS[3:])])
+@pytest.mark.parametrize("seed", [*SEEDS[:1], *(pytest.param(seed, marks=pytest.mark.slow) for seed in SEEDS[1:])])
 def test_no_row_goes_before_the_marks_of_its_transaction(seed):
     assert not _violations(seed)
 

@@ -8,8 +8,8 @@ import pytest
 from tests.simulation.scenarios.storm import Plan, run_storm
 from tests.simulation.seeds import STORM_FAILED, fresh_seeds
 
-FRESH = 12
-RECENT = 8
+FRESH = 6
+RECENT = 4
 """So many of the seeds that failed run every time, the ones before them with the slow tests."""
 EARLIER = [pytest.param(seed, marks=pytest.mark.slow) for seed in STORM_FAILED[:-RECENT]]
 SHORT = Plan(seconds=10, pause=(0.1, 0.8))

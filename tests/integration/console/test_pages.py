@@ -68,6 +68,7 @@ def test_other_origins_and_hosts_are_refused(url, endpoint, path, headers, accep
         assert get(url, path, headers | foreign)[0] == 403, foreign
 
 
+@pytest.mark.slow
 def test_the_router_leads_browsers_to_the_console(page, url, endpoint):
     assert get(endpoint, "/", {"Accept": "*/*"})[1].startswith("healthy: ")
     page.goto(endpoint)
@@ -173,6 +174,7 @@ def test_an_item_is_edited_unless_it_has_changed(page, url, api):
     assert stored(api, "edited") == [key("b")]
 
 
+@pytest.mark.slow
 def test_a_paste_beyond_the_message_limit_is_saved(page, url, api):
     new_table(api, "pasted", [key("a")])
     visit(page, f"{url}/tables/pasted")
@@ -303,6 +305,7 @@ def test_every_page_fits_a_phone_and_keeps_the_theme(page, url, api):
 @pytest.mark.parametrize(
     ("button", "state"), [("Kill", "killed"), pytest.param("Freeze", "frozen", marks=pytest.mark.slow)]
 )
+@pytest.mark.slow
 def test_another_node_takes_over_from_a_stopped_leader(page, url, api, endpoint, button, state):
     new_table(api, state)
     visit(page, url)
