@@ -136,7 +136,7 @@ def test_files_that_the_manifest_lacks_replace_no_exported_row(client, table, tm
         file.with_name(stray).write_bytes(gzip.compress(rows(0, 1, 7).encode()))
     code, output = table("import", tmp_path, "--name", name)
     assert (code, output.count("the manifest does not list it"), items(client, name)) == (0, 4, before)
-    file.with_name("zz more.json").write_text(rows(1, 8))
+    file.with_name("zzcustomerordersfromlastquarter more.json").write_text(rows(1, 8))
     code, output = table("import", tmp_path, "--name", name, "--append")
     assert (code, "more.json: not part of the export" in output) == (0, True)
     assert items(client, name) == [*before, json.loads(rows(8))["Item"]]

@@ -29,7 +29,7 @@ FORMATS: Final[dict[str, Format]] = {
     "ndjson": "DYNAMODB_JSON",
     "ion": "ION",
 }
-_EXPORTED_NAME: Final = re.compile(rf"[a-z2-7]{{{2 * NAME_LETTERS}}}")
+_EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
 
 
 @dataclass
