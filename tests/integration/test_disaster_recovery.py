@@ -13,6 +13,7 @@ from tests.integration.launching import eventually, running
 from tests.integration.test_backups import back_up, contents, put, refusal
 from tests.simulation.checkers.restores import recovery_request, table_request
 from trizone.__main__ import main
+from trizone.cluster_backups import restore
 
 pytestmark = pytest.mark.timeout(240)
 
@@ -96,6 +97,30 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
         client.delete_table(TableName="orders")
         former = f"latest-{last.parents[2].name}"
         site.command("cluster", "restore", former, "--time", early.isoformat())
+        assert contents(client, "orders") == {"a": 1}
+
+
+def test_a_repeated_restore_reports_the_time_of_the_job_that_it_finds_running(site, monkeypatch):
+    async def start_and_stop(*arguments):
+        await start(*arguments)
+        raise restore.CommandError("Interrupted.", code=1)
+
+    async def choose_earlier(past, *, read_data):
+        source, _ = await choose(past, read_data=read_data)
+        return restore.Choice(source.at(source.root, source.table, source.period.last - 1), "of later damage")
+
+    with site.cluster("old") as client:
+        client.create_table(**table_request("orders"))
+        latest_time(client)
+        put(client, "orders", a=1)
+        latest_time(client)
+    start, choose = restore._start_job, restore.TablePast.choose
+    with site.cluster("new") as client:
+        with monkeypatch.context() as patched:
+            patched.setattr(restore, "_start_job", start_and_stop)
+            site.command("cluster", "restore", code=1)
+        monkeypatch.setattr(restore.TablePast, "choose", choose_earlier)
+        assert "later damage" not in site.command("cluster", "restore")
         assert contents(client, "orders") == {"a": 1}
 
 

@@ -119,7 +119,7 @@ async def restore_cluster(
         await admin.records.change(RESTORED_FROM, copy.root, partial(_unless_stored, time.time()))
     for table_name, fallback in earlier.items():
         print(f"{table_name}: {fallback}")
-    outcomes = await _run_jobs(admin, plans) + Counter({_EARLIER: len(earlier)})
+    outcomes = await _run_jobs(admin, plans, topology) + Counter({_EARLIER: len(earlier)})
     if faults := [f"{counted(count, 'table')} {text}." for text, count in outcomes.items() if text]:
         raise CommandError(" ".join(faults), code=1)
     print(f"The cluster has the {counted(len(tables), 'table')} and {counted(len(users), 'user')} of {entry.name}.")
@@ -238,9 +238,11 @@ def _unless_started(new: Job, stored: Job | None) -> Job:
     return stored if stored is not None and (stored.running or stored.started == new.started) else new
 
 
-async def _run_jobs(admin: AdminConnection, waiting: list[_Plan]) -> Counter[str]:
-    """Print each table's outcome, and count them by what went wrong."""
-    running: dict[str, _Plan] = {}
+async def _run_jobs(admin: AdminConnection, plans: list[_Plan], before: Topology) -> Counter[str]:
+    """Print each table's outcome, and count them by what went wrong. A job that ran `before` keeps its source."""
+    jobs, by_job = JOBS.all(before.records), {restore_job_id(plan.definition.table_id): plan for plan in plans}
+    running = {key: plan for key, plan in by_job.items() if key in jobs and jobs[key].running}
+    waiting = [plan for key, plan in by_job.items() if key not in running]
     outcomes: Counter[str] = Counter()
     while waiting or running:
         while waiting and len(running) < JOBS_AT_ONCE:
