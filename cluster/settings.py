@@ -202,7 +202,8 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """Seconds between two checks of all of a table's objects in the archive."""
     archive_grace_period: Seconds = 86_400.0
     """Seconds for which the archive keeps deleted backups and expired changes, which a copy of this cluster may still
-    need. It keeps them only for a minute while its disk is short of space."""
+    need. It keeps them only for a minute while its disk is short of space. While a fork pins the history, it keeps them
+    regardless. A fork's own pin lasts this long after each renewal."""
     index_activation_delay: Annotated[float, Meta(ge=0)] = 0.0
     """How long an index added by `UpdateTable` stays CREATING after its backfill, to test code that waits for it."""
     throttling: Literal["off", "dynamodb"] = "off"

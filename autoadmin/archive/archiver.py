@@ -109,7 +109,12 @@ class Archiver:
             if needs.get(table) != before.get(table):
                 archiver.wake()
         await claim.check(within_s=IDLE_CHECK_S)
-        await self._keep_pins(claim)
+        await claim.look_at_pins(IDLE_CHECK_S)
+        try:
+            await self._keep_pins(claim)
+        except ObjectStoreError:
+            await self._copy_catalog(claim)
+            raise
         await self._copy_catalog(claim)
 
     async def _keep_pins(self, claim: FolderClaim) -> None:
@@ -117,7 +122,6 @@ class Archiver:
             await claim.pins.hold(self._context.settings.archive_grace_period)
         else:
             await claim.pins.release()
-        await claim.look_at_pins(IDLE_CHECK_S)
         reports = set(self._pin_reports())
         for report in sorted(reports - self._logged_pins):
             _log.warning("%s", report)

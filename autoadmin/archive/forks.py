@@ -27,13 +27,21 @@ from trizone.cluster.topology import Topology
 
 
 def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: bytes) -> CatalogChange | None:
-    """The catalog with a folder of its own, unless it has left `parent` already."""
+    """The catalog with a folder of its own, unless it has left `parent` already.
+
+    Backups that `parent` was still copying are read through its folder, because it may have their only copy by now.
+    """
     root = ROOTS.get(catalog.topology.records, OWN)
     if root is None or root.name != parent:
         return None
     fork = Fork(root.lineage, now, reason, catalog.counters.table)
     new = ArchiveRoot(new_root_name(catalog.topology.cluster_id, random), root.location, 0, root.steps, fork)
-    return with_records(catalog, ROOTS, {OWN: new})
+    moved = {
+        key: replace(backup, source=replace(source, root=parent))
+        for key, backup in BACKUPS.all(catalog.topology.records).items()
+        if (source := backup.source) and source.backup and source.root != parent and backup.is_of(root)
+    }
+    return with_records(catalog, BACKUPS, moved, with_records(catalog, ROOTS, {OWN: new}))
 
 
 async def inherited_manifest(claim: FolderClaim, table: int) -> TableManifest:

@@ -10,6 +10,7 @@ import pytest
 from tests.simulation.scenarios.histories import ClusterCopy, archived_items
 from tests.simulation.test_archive_damage import DAY_S, problems, run
 from tests.simulation.test_archive_strain import context_of, folder_of, watch
+from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
 from trizone.router.backups import restore_job
@@ -221,5 +222,39 @@ def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
             copied.set()
             assert await restoring == items
             await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+def test_a_fork_of_a_fork_restores_what_only_the_middle_history_still_has():
+    async def story(fork, _):
+        async with parted(fork, "reserve") as (other, disk):
+            await fork.stop()
+            second = ClusterCopy(fork.world, "second", fork)
+            try:
+                await fork.start()
+                await pass_time(fork, 61)
+                disk.state = "ample"
+                await other.until(lambda: not deleted_backups(other), "free the space")
+                disk.state = "tight"
+                await second.start()
+                await second.until(lambda: "waits for free space" in problems(second), "wait")
+                await assert_restorable(second)
+            finally:
+                await second.cluster.close()
+
+    run(story)
+
+
+def test_a_fork_that_cannot_pin_still_copies_its_catalog():
+    async def refuse(key):
+        if key.startswith("pins/"):
+            raise StoreUnavailableError(f"{key}: Permission denied")
+
+    async def story(fork, _):
+        watch(fork.world.store, "put", refuse)
+        async with parted(fork, "tight"):
+            assert "cannot renew its pin" in problems(fork)
+            assert (await read_latest(fork.world.store, fork.root.name)).backups.keys() == fork.backups.keys()
 
     run(story)
