@@ -56,7 +56,6 @@ class BackupKeeper:
         self._sweeper = sweeper
         self._context = context
         self._reading: _Reading | None = None
-        self._miscounted: set[str] = set()
         self._adopting: tuple[str, list[Run]] | None = None
         self._failures: dict[str, tuple[float, str]] = {}
         self.is_busy = False
@@ -131,7 +130,7 @@ class BackupKeeper:
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
         earlier = [] if is_followed else saved.fallbacks_for(time)
         for snapshot in filter(None, (saved.snapshot_for(time), *later, *earlier)):
-            if snapshot.name in self._miscounted:
+            if snapshot.name in saved.miscounted:
                 continue
             try:
                 contents = await self._folder.contents_from(saved, snapshot, time)
@@ -207,8 +206,9 @@ class BackupKeeper:
     async def _distrust(self, reading: _Reading, reason: str) -> None:
         await self.close()
         _log.error("a backup of table %d needs a new snapshot: %s", self._folder.table, reason)
-        await self._writer.save(replace(self._writer.saved, damaged_at=self._writer.saved.clock + 1))
-        self._miscounted.add(reading.snapshot.name)
+        saved = self._writer.saved
+        miscounted = tuple(each.name for each in saved.lists if each.name in (*saved.miscounted, reading.snapshot.name))
+        await self._writer.save(replace(saved, damaged_at=saved.clock + 1, miscounted=miscounted))
 
     async def _publish(self, key: str, backup: Backup, contents: Contents) -> Backup:
         """Write the backup's manifest, and return the record that names it."""

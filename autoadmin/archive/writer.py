@@ -43,7 +43,7 @@ class NoRoomToCopyError(Exception):
 def _essence(manifest: TableManifest) -> object:
     """Without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
-    return manifest.runs, manifest.lists, marks, manifest.recovery_since, manifest.inherited
+    return manifest.runs, manifest.lists, marks, manifest.recovery_since, manifest.inherited, manifest.miscounted
 
 
 class TableWriter:

@@ -85,3 +85,8 @@ async def latest_roots(store: ObjectStore) -> list[str]:
     """The histories that have a file of their latest state, and perhaps stray names. Raises ObjectStoreError."""
     names = [each.key.removeprefix(CATALOGS + LATEST) async for each in store.list(CATALOGS + LATEST)]
     return sorted(name for name in names if name and "/" not in name)
+
+
+async def has_folder(store: ObjectStore, root: str) -> bool:
+    """Whether the archive has the history's marker."""
+    return bool(root) and bool([each async for each in store.list(f"{root_prefix(root)}marker")])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
-from itertools import accumulate
+from itertools import accumulate, takewhile
 from typing import Final, NamedTuple
 
 import msgspec
@@ -110,6 +110,8 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     recovery_since: int = 0
     damaged: tuple[str, ...] = ()
     damaged_at: int = 0
+    miscounted: tuple[str, ...] = ()
+    """The snapshots that gave a backup wrong items. The fault may be in the changes after them."""
     scrubbed_at: int = 0
     inherited: bool = False
     """Some of its objects are only in a parent's folder yet."""
@@ -147,9 +149,10 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.snapshots[at] if at >= 0 and time <= min(self.snapshots[at].until, self.latest) else None
 
     def fallbacks_for(self, time: int) -> list[TableSnapshot]:
-        """The snapshots before `snapshot_for` whose changes reach this time without a gap, newest first."""
+        """The snapshots before `snapshot_for` whose changes reach this time without a gap or doubt, newest first."""
         earlier = self.snapshots[: max(0, bisect_right(self.snapshots, time, key=lambda each: each.first) - 1)]
-        return [each for each in reversed(earlier) if self.covers(Period(each.first, time))]
+        trusted = takewhile(lambda each: each.name not in self.miscounted, reversed(earlier))
+        return [each for each in trusted if self.covers(Period(each.first, time))]
 
     def covers(self, period: Period) -> bool:
         """Whether it can restore every time of the period."""

@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from trizone.cluster.archive.catalog_copy import CatalogCopy, latest_roots, read_latest
+from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_roots, read_latest
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.folder import TableFolder, parents_of
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
@@ -47,6 +47,8 @@ class OtherRegion:
     def __init__(self, region: str, context: RequestContext) -> None:
         self._region = region
         self._context = context
+        self._unreadable: set[str] = set()
+        """The histories without an intact catalog, whose region and tables are therefore unknown."""
 
     async def backup(self, backup_id: str) -> Backup | None:
         """A finished backup, with a source that this region can read."""
@@ -84,11 +86,16 @@ class OtherRegion:
                 f"({', '.join(sorted(each.copy.root for each, _ in found))}): restore one of its backups instead, or "
                 "delete the histories that are no longer needed"
             )
+        if found and (unknown := self._unreadable - {each.copy.root for each in histories}):
+            raise validation(
+                f"The archive has no intact catalog of {', '.join(sorted(unknown))}, which may have a table {name} "
+                "too: restore one of its backups instead, or delete the histories that are no longer needed"
+            )
         return found
 
     async def _histories(self) -> list[_History]:
         """Those of the region in both archives, newest first."""
-        storage, found = self._context.storage, list[_History]()
+        storage, found, self._unreadable = self._context.storage, list[_History](), set()
         for location in ("", self._region):
             if storage is not None and (store := storage.archive_of(location)) is not None:
                 found += [_History(store, location, copy) for copy in await self._copies_in(store)]
@@ -100,10 +107,13 @@ class OtherRegion:
         return list(newest.values())
 
     async def _copies_in(self, store: ObjectStore) -> list[CatalogCopy]:
-        copies = []
-        for root in await latest_roots(store):
-            with contextlib.suppress(ArchiveDamagedError):
+        """A fork names its parents, so they are found even without their file in catalogs/."""
+        copies, roots = [], await latest_roots(store)
+        for root in sorted({*roots, *[parent for each in roots for parent in await parents_of(store, each)]}):
+            try:
                 copies.append(await read_latest(store, root))
+            except ArchiveDamagedError:
+                self._unreadable |= {root} if await has_folder(store, root) else set()
         return [copy for copy in copies if copy.region == self._region]
 
     async def _looks(self) -> AsyncIterator[None]:

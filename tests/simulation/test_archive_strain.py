@@ -13,6 +13,7 @@ from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_it
 from tests.simulation.test_archive_damage import DAY_S, problems, restored, run
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.forks import inherited_manifest
+from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
 from trizone.cluster.archive.encoding import encode_document
@@ -150,10 +151,30 @@ def test_an_earlier_snapshot_stands_in_for_a_damaged_one(lost):
     run(story)
 
 
+def test_a_snapshot_with_a_wrong_count_stands_in_for_none(monkeypatch):
+    async def story(copy, objects):
+        await copy.note_moment()
+        with monkeypatch.context() as patched:
+            put = TableWriter.put_changes
+            patched.setattr(TableWriter, "put_changes", lambda self, rows, level=0: put(self, rows[1:] or rows, level))
+            for key in "ab":
+                await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": key}, "version": {"N": "1"}})
+            await copy.note_moment()
+        await copy.back_up()
+        await copy.note_moment()
+        _, snapshot = (await (folder := folder_of(copy)).manifest()).snapshots
+        del objects[folder.data + snapshot.name]
+        latest = {"SourceTableName": TABLE, "UseLatestRestorableTime": True}
+        assert snapshot.name in await copy.restored("RestoreTableToPointInTime", **latest)
+
+    run(story)
+
+
 def test_a_snapshot_before_a_gap_stands_in_for_none():
     spans = ((10, 19), (20, 30), (30, 40), (40, 50))
     snapshots = tuple(TableSnapshot(str(first), 0, 0, first, first, until) for first, until in spans)
     assert [each.name for each in TableManifest(snapshots).fallbacks_for(45)] == ["30", "20"]
+    assert TableManifest(snapshots, miscounted=("30",)).fallbacks_for(45) == []
 
 
 @pytest.mark.parametrize(
@@ -279,6 +300,26 @@ def test_a_restore_from_another_region_never_chooses_between_histories(archive):
         assert (await region.window("arn", TABLE, None))[0].name == TABLE
         await add(stores["" if archive == "shared" else "far"], "test-copy", DAY_S)
         with pytest.raises(ApiError, match="original, test-copy"):
+            await region.window("arn", TABLE, None)
+
+    run(story)
+
+
+@pytest.mark.parametrize("fault", ["damaged", "missing"])
+def test_a_history_without_a_catalog_does_not_leave_another_region_to_its_test_copy(fault):
+    async def story(copy, _):
+        await copy.note_moment()
+        store, catalog = MemoryObjectStore(), replace(copy_of(copy.topology, 0, "far"), root="test-copy")
+        storage = SimpleNamespace(archive_of={"": store}.get)
+        region = OtherRegion("far", SimpleNamespace(storage=storage, catalog=copy, clock=copy.world.clock))
+        store.objects[latest_keys("test-copy")[0]] = encode_document(catalog)
+        if fault == "damaged":
+            store.objects.update(dict.fromkeys(latest_keys("original"), b"?"))
+        else:
+            store.objects["clusters/test-copy/fork"] = encode_document(Fork(("original",), 0, "", 0))
+        assert (await region.window("arn", TABLE, None))[0].name == TABLE  # a stray file, or a deleted history
+        store.objects["clusters/original/marker"] = b""
+        with pytest.raises(ApiError, match="catalog of original"):
             await region.window("arn", TABLE, None)
 
     run(story)

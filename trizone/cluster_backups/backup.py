@@ -11,7 +11,14 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from trizone.admin_calls import AdminConnection
-from trizone.cluster.archive.catalog_copy import LATEST, RETIRED_CATALOGS, cluster_backup_key, copy_of, read_catalog
+from trizone.cluster.archive.catalog_copy import (
+    LATEST,
+    RETIRED_CATALOGS,
+    cluster_backup_key,
+    copy_of,
+    has_folder,
+    read_catalog,
+)
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.names import Retired, root_prefix
 from trizone.cluster.archive.records import BACKUPS, OWN, RESTORED_FROM, ROOTS, ArchiveRoot, Backup, new_root_name
@@ -24,7 +31,6 @@ from trizone.cluster_backups.copies import (
     checked_client,
     cluster_backups,
     find_entry,
-    has_folder,
     latest_states,
     own_root,
     shown_time,

@@ -13,6 +13,7 @@ from trizone.cluster.archive.catalog_copy import (
     CATALOGS,
     LATEST,
     CatalogCopy,
+    has_folder,
     latest_keys,
     latest_roots,
     read_catalog,
@@ -20,7 +21,7 @@ from trizone.cluster.archive.catalog_copy import (
 )
 from trizone.cluster.archive.client import ArchiveClient
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS, root_prefix
+from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.storage import ConfiguredStorage, archive_folder
@@ -117,11 +118,6 @@ async def latest_state(store: ObjectStore, root: str) -> CatalogFile:
     with contextlib.suppress(ArchiveDamagedError):
         copy = await read_latest(store, root)
     return CatalogFile(latest_keys(root)[0], LATEST + root, root, copy)
-
-
-async def has_folder(store: ObjectStore, root: str) -> bool:
-    """Whether the archive has the history's marker."""
-    return bool(root) and bool([each async for each in store.list(f"{root_prefix(root)}marker")])
 
 
 async def find_entry(store: ObjectStore, name: str, own: str) -> CatalogFile:

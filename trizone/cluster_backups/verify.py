@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
 
-from trizone.cluster.archive.catalog_copy import CatalogCopy, latest_keys
+from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_keys
 from trizone.cluster.archive.check import DAMAGED, HALF_DAMAGED, MISSING, TableCheck
 from trizone.cluster.archive.encoding import VERSION, ArchiveDamagedError, decode_document, is_whole_document
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
@@ -15,7 +15,7 @@ from trizone.cluster.archive.manifest import FOREVER, Period
 from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
-from trizone.cluster_backups.copies import CatalogFile, cluster_backups, has_folder, latest_state, latest_states
+from trizone.cluster_backups.copies import CatalogFile, cluster_backups, latest_state, latest_states
 from trizone.cluster_backups.sources import NOTHING, TablePast, backups_of, newer_objects
 from trizone.dynamo.table import Table
 
