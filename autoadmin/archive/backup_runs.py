@@ -10,6 +10,7 @@ from typing import Final
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.objects.store import ObjectStoreError
 
 READS_PER_STEP: Final = 16
 
@@ -39,11 +40,18 @@ class BackupRuns:
         """Read a few new manifests. Returns whether that was all."""
         unread = self.unread or [name for name in await self.stored(damaged) if name not in self._runs]
         self.unread = []
-        for result in await asyncio.gather(*map(self.of, unread[:READS_PER_STEP]), return_exceptions=True):
-            if isinstance(result, BaseException):
-                raise result
+        for failure in filter(None, await asyncio.gather(*map(self._read, unread[:READS_PER_STEP]))):
+            raise failure
         self.unread = unread[READS_PER_STEP:]
         return not self.unread
+
+    async def _read(self, backup: str) -> ObjectStoreError | None:
+        """Runs as a task, which only an unforeseen error may end."""
+        try:
+            await self.of(backup)
+        except ObjectStoreError as error:
+            return error
+        return None
 
     async def of(self, backup: str) -> tuple[str, ...] | None:
         """The names of a backup's runs; None if its manifest is unreadable."""
