@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
+from trizone.cluster.archive.manifest import FOREVER
 from trizone.cluster.clock import Clock
 from trizone.cluster.pace import LoadDetector
 from trizone.cluster.settings import StorageNodeSettings
@@ -112,7 +113,7 @@ class ArchiveFeed(Feed):
         is_gap = request.after < self.reader.position or has_lost_entries
         if not (is_gap or request.after == self._served or self._continues(request)):
             return storage_pb2.ArchiveRows(gap=True, diverged=True)
-        if self.confirmed < (confirmed := min(request.confirmed, applied.position)):
+        if self.confirmed < (confirmed := self._confirmable(request.confirmed)):
             self._confirmed = confirmed
             self._feeds.loop.wake(self.hosted)
         if is_gap:
@@ -120,6 +121,13 @@ class ArchiveFeed(Feed):
         rows = change_slice(self.hosted.store, request.after)
         self._served = rows.position
         return rows
+
+    def _confirmable(self, position: int) -> int:
+        """Only FOREVER releases a sealed partition. A cursor can reach the seal before it knows the children."""
+        partition = self.hosted.partition
+        if (seal := partition.readers.span.end) and position != FOREVER:
+            return min(position, seal - 1)
+        return min(position, partition.applied.position)
 
     def _continues(self, cursor: storage_pb2.ArchiveRead) -> bool:
         is_ahead = cursor.after > self.hosted.partition.applied.position

@@ -158,6 +158,33 @@ def test_an_outage_with_two_splits_delays_no_write_and_loses_nothing():
     run(story)
 
 
+def test_a_sealed_partition_stays_until_the_archive_has_recorded_its_children(monkeypatch):
+    """The archive reads up to the seal before the catalog has it, and is away when the children appear."""
+
+    async def story(world):
+        await world.recover()
+        await world.put("ab")
+        before, parent = world.clock.wall(), world.admin.topology.partitions_of(1)[0]
+
+        def sealed_at():
+            leader = world.admin._control.view.leader_report(parent)
+            return leader and leader.split.sealed_at
+
+        with monkeypatch.context() as patched:
+            patched.setattr("trizone.autoadmin.splits.service.with_seals", lambda *_: None)
+            await order_split(world.cluster, "split", parent.table, parent.id, b"")
+            await world.until(sealed_at)
+            await world.recover()  # saves the cursors
+            assert world.admin.archive._table_archiver(1)._writer.spare.cursors[parent.id].position >= sealed_at()
+            world.store.available = False
+        await asyncio.sleep(60)
+        world.store.available = True
+        assert await world.restored(before) == "ab"
+        await world.until(lambda: not world.admin.topology.sealed_partitions_of(parent.table))
+
+    run(story)
+
+
 def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
     async def story(world):
         await world.put("a")
