@@ -11,7 +11,6 @@ import pytest
 from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
 from tests.simulation.shape import Shape
 from trizone.autoadmin.archive.changes import ChangeCopy
-from trizone.cluster.archive.manifest import pruned
 
 CALM = BackupsPlan(
     seconds=5, weights={"hand over": 1}, in_memory=True, shape=Shape(partitions=1, split_pause=(0.5, 1.5))
@@ -33,10 +32,6 @@ MUTANTS = {
     "changes during a snapshot are not undone": ("cluster.archive.history.state_at", _keep_later_changes),
     "a parent's last changes are skipped": ("autoadmin.archive.changes.ChangeCopy._take", _skip_sealed),
     "the nodes' clocks are trusted": ("autoadmin.archive.changes.timed", lambda rows, _through, _now: rows),
-    "pruning forgets backups": (
-        "autoadmin.archive.upkeep.pruned",
-        lambda manifest, wanted: pruned(manifest, wanted[-1:]),
-    ),
 }
 
 
@@ -86,6 +81,7 @@ HISTORY_MUTANTS = {
         "storagenode.followers.archive_feed.ArchiveFeed._continues": lambda *_: True
     },
     "a copy deletes without a grace period": {"autoadmin.archive.sweep.Sweeper._has_expired": lambda *_: True},
+    "the sweep forgets backups": {"autoadmin.archive.sweep.Sweeper._add_backups": _nothing},
     "a fork does not copy what it inherits": {"autoadmin.archive.writer.TableWriter.copy_inherited": _nothing},
     "disaster recovery takes the manifest's last time": {"cluster.archive.check.TableCheck._damaged": _no_damage},
     "the last file is the only manifest": {
