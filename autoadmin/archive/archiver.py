@@ -113,7 +113,8 @@ class Archiver:
         try:
             await self._keep_pins(claim)
         except ObjectStoreError:
-            await self._copy_catalog(claim)
+            with contextlib.suppress(ObjectStoreError):  # the pin matters more to the operator
+                await self._copy_catalog(claim)
             raise
         await self._copy_catalog(claim)
 
