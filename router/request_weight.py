@@ -15,7 +15,7 @@ WEIGHT_MIN: Final = 32 << 10
 VALUE_WEIGHT: Final = 128
 """Of one JSON object. Many small attributes cost far more than one long string of their size."""
 MEMBER_WEIGHT: Final = 8 << 10
-"""Of one item or statement of a batch or transaction."""
+"""Of one item or statement of a batch or transaction. A key to read weighs less: its reply counts separately."""
 SAMPLE_BYTES: Final = 64 << 10
 """Only the beginning of a larger body is counted, and only its two ends are searched for the table."""
 
@@ -29,13 +29,14 @@ class _Kind(NamedTuple):
     table: re.Pattern[bytes] = _TABLE
     member: bytes = b""  # occurs once for each member
     weight_min: int = WEIGHT_MIN
+    member_weight: int = MEMBER_WEIGHT
 
 
 _DYNAMODB: Final = b"DynamoDB_20120810."
 _OTHER: Final = _Kind()
 _KINDS: Final = {
     _DYNAMODB + b"Scan": _Kind(weight_min=4 * WEIGHT_MIN),
-    _DYNAMODB + b"BatchGetItem": _Kind(_FIRST_TABLE, b"}}"),
+    _DYNAMODB + b"BatchGetItem": _Kind(_FIRST_TABLE, b"}}", member_weight=MEMBER_WEIGHT // 4),
     _DYNAMODB + b"BatchWriteItem": _Kind(_FIRST_TABLE, b'Request"'),
     _DYNAMODB + b"TransactGetItems": _Kind(_TABLE, b'"TableName"'),
     _DYNAMODB + b"TransactWriteItems": _Kind(_TABLE, b'"TableName"'),
@@ -53,12 +54,12 @@ FEW_CALLS: Final = frozenset(
 
 def flow_and_weight(target: bytes, body: bytes) -> tuple[Hashable, int]:
     """The name of the request's flow, and its weight. Large bodies have a flow of their own, so small ones pass."""
-    table, member, weight_min = _KINDS.get(target, _OTHER)
+    table, member, weight_min, member_weight = _KINDS.get(target, _OTHER)
     size, sample = len(body), body[:SAMPLE_BYTES]
     found = table.search(sample)
     counted = VALUE_WEIGHT * sample.count(b"{")
     if member:
-        counted += MEMBER_WEIGHT * min(sample.count(member), 100)
+        counted += member_weight * min(sample.count(member), 100)
     if is_large := size > SAMPLE_BYTES:
         found = found or table.search(body, size - SAMPLE_BYTES)
         counted = counted * size // SAMPLE_BYTES

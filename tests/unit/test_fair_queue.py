@@ -123,7 +123,7 @@ def test_many_values_and_members_weigh_more_than_their_bytes():
     values = estimate("PutItem", {"Item": {"a": {"L": [{"N": "1"}] * 25_000}}})[1]
     assert 300_000 < text < 310_000 < values / 5
     keys = {"RequestItems": {"orders": {"Keys": [{"id": {"S": "1"}}] * 100}}}
-    assert estimate("BatchGetItem", keys)[1] > 20 * WEIGHT_MIN
+    assert estimate("BatchGetItem", keys)[1] > 5 * WEIGHT_MIN
 
 
 @pytest.mark.parametrize("weight", [MIB, 3 * MIB])
