@@ -133,11 +133,31 @@ def _compare(kind: str, source: Path, options: argparse.Namespace) -> bool:
     return ratio >= PEAK_MIN
 
 
+def _combined(rounds: Sequence[Step]) -> Step:
+    """The median rate, and the worst of everything else."""
+    flooded = [step.flooded for step in rounds]
+    slowest = max(rounds, key=lambda step: step.after - 3 * step.before)
+    return Step(
+        Flooded(
+            statistics.median(each.rate for each in flooded),
+            sum(each.refused for each in flooded),
+            max(each.other_p99 for each in flooded),
+        ),
+        slowest.before,
+        slowest.after,
+        max(step.megabytes for step in rounds),
+        sum(step.elections for step in rounds),
+    )
+
+
 def _measure(kind: str, options: argparse.Namespace) -> bool:
-    steps = []
-    for some in [[each] for each in options.connections] if kind in FILLING else [options.connections]:
+    rounds: dict[int, list[Step]] = {connections: [] for connections in options.connections}
+    order = [each for turn in range(options.rounds) for each in options.connections[:: -1 if turn % 2 else 1]]
+    for some in [[each] for each in order] if kind in FILLING else [order]:
         with _cluster(options.up) as cluster:
-            steps += [cluster.step(kind, connections, options.seconds) for connections in some]
+            for connections in some:
+                rounds[connections].append(cluster.step(kind, connections, options.seconds))
+    steps = [_combined(rounds[connections]) for connections in options.connections]
     peak = max(step.flooded.rate for step in steps) or 1
     for connections, (flooded, before, after, megabytes, elections) in zip(options.connections, steps, strict=True):
         print(
@@ -157,6 +177,7 @@ def main() -> None:
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--connections", nargs="+", type=int, default=[16, 128, 1000])
     parser.add_argument("--seconds", type=float, default=3.0, help="per measurement, after one of warm-up (3)")
+    parser.add_argument("--rounds", type=int, default=1, help="measure in turns, if the machine's speed drifts (1)")
     parser.add_argument("--busy-core", action="store_true", help="keep one core busy with another process")
     parser.add_argument("--against", metavar="COMMIT", help="compare the peaks with those of this commit")
     parser.add_argument("--turns", type=int, default=5, help="of that comparison (5)")
