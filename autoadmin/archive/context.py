@@ -17,7 +17,7 @@ from trizone.cluster.settings import AutoAdminSettings
 TABLES_AT_ONCE: Final = 8
 SLOW_TABLES_MAX: Final = 24
 SLOW_S: Final = 2.0
-UPLOADS_PER_SECOND = 18
+UPLOADS_PER_SECOND = 36
 """Of a few changes, over all tables. Each costs a run, a manifest and their checks, however small it is."""
 UPLOAD_WAIT_MAX_S: Final = 12.0
 """Nodes keep a change for two uploads, and count it as a backlog after 30 s."""
@@ -87,11 +87,14 @@ class ArchiverContext:
         self._yields = busy
         await self._pace.take(size)
 
-    def book_upload(self) -> float:
-        """The seconds until the turn of one small upload. A second's worth may go at once."""
+    def book_upload(self, lag_s: float) -> float:
+        """The seconds until the turn of one small upload. A second's worth may go at once.
+
+        The table's lag counts as waiting, since a table that was idle has already waited to be polled.
+        """
         now = self.clock.boottime()
         self._upload_at = min(max(self._upload_at, now - 1) + 1 / UPLOADS_PER_SECOND, now + UPLOAD_WAIT_MAX_S)
-        return max(0.0, self._upload_at - now)
+        return max(0.0, min(self._upload_at - now, UPLOAD_WAIT_MAX_S - lag_s))
 
     def look_at_space(self) -> None:
         """Update `is_short_of_space`. A folder may be on the disk of a storage node."""

@@ -256,7 +256,8 @@ class TableArchiver:
         has_waited = changes.holds_changes
 
         def postpone() -> bool:
-            if wait_s := 0 if has_waited else self._context.book_upload():
+            lag_s = (self._context.now_ms() - self.through) / 1000
+            if wait_s := 0 if has_waited else self._context.book_upload(lag_s):
                 self._changed_at, self._copy_at = began, self._context.clock.boottime() + wait_s
             return wait_s > 0
 

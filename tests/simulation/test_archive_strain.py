@@ -12,6 +12,7 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.simulation.test_archive_damage import DAY_S, problems, restored, run
 from trizone.autoadmin.archive.backups import BackupKeeper
+from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
 from trizone.autoadmin.archive.forks import inherited_manifest
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import names
@@ -337,6 +338,14 @@ async def test_a_fork_finds_a_manifest_that_its_parent_retires_meanwhile():
     watch(store, "get", retire)
     claim = SimpleNamespace(store=store, fork=Fork(("parent",), 0, "", 8), inherits=lambda _: True)
     assert (await inherited_manifest(claim, 7)).clock == 2
+
+
+def test_a_table_that_has_lagged_long_enough_waits_for_no_turn():
+    clock = SimpleNamespace(boottime=lambda: 0.0)
+    context = ArchiverContext(None, None, clock, SimpleNamespace(archive_bytes_per_second=1), dict)
+    waits = [context.book_upload(0) for _ in range(1_000)]
+    assert (waits[0], waits[-1]) == (0, UPLOAD_WAIT_MAX_S)
+    assert [context.book_upload(lag_s) for lag_s in (UPLOAD_WAIT_MAX_S - 2, UPLOAD_WAIT_MAX_S + 3)] == [2, 0]
 
 
 @pytest.mark.slow
