@@ -46,6 +46,7 @@ class Archiver:
         self._random = random
         self._claim: FolderClaim | None = None
         self._is_claimed = False
+        self._needs_parents = True  # until a step has shown otherwise
         self._new_root = ""
         self._needs: dict[int, Needs] = {}
         self._copied_at = (0, 0)
@@ -110,19 +111,28 @@ class Archiver:
                 archiver.wake()
         await claim.check(within_s=IDLE_CHECK_S)
         await claim.look_at_pins(IDLE_CHECK_S)
+        await self._keep_catalog_and_pins(claim)
+
+    async def _keep_catalog_and_pins(self, claim: FolderClaim) -> None:
+        """A restore without this cluster reads the copy of the catalog, so the parents are needed until it is new."""
+        is_read = claim.fork is not None and self._is_read(claim.fork.parents)
+        needs_pin = is_read or bool(claim.fork and any(each.needs_pin for each in self.tables.values()))
+        needs_parents = is_read or bool(claim.fork and any(each.is_inheriting for each in self.tables.values()))
+        self._needs_parents |= needs_parents
+        self._log_pins()
         try:
-            await self._keep_pins(claim)
+            if needs_pin:
+                await claim.pins.hold(self._context.settings.archive_grace_period)
         except ObjectStoreError:
             with contextlib.suppress(ObjectStoreError):  # the pin matters more to the operator
                 await self._copy_catalog(claim)
             raise
         await self._copy_catalog(claim)
-
-    async def _keep_pins(self, claim: FolderClaim) -> None:
-        if claim.fork and (any(each.needs_pin for each in self.tables.values()) or self._is_read(claim.fork.parents)):
-            await claim.pins.hold(self._context.settings.archive_grace_period)
-        else:
+        self._needs_parents = needs_parents
+        if not needs_pin:
             await claim.pins.release()
+
+    def _log_pins(self) -> None:
         reports = set(self._pin_reports())
         for report in sorted(reports - self._logged_pins):
             _log.warning("%s", report)
@@ -149,7 +159,7 @@ class Archiver:
         return claim, [int(name) for name in folders if name.isascii() and name.isdecimal() and len(name) < 19]
 
     async def _stop_tables(self) -> None:
-        self._is_claimed = False
+        self._is_claimed, self._needs_parents = False, True
         await stop(*self._tasks.values())
         self._tasks, self.tables = {}, {}
 
@@ -226,11 +236,13 @@ class Archiver:
         if root is None or (fork := root.fork) is None:
             return
         inheriting = sum(each.is_inheriting for each in self.tables.values())
-        if inheriting or self._context.clock.wall() - fork.time < REPORTED_S:
+        needed = f". Tables that still need the former folder: {inheriting}" if inheriting else ""
+        if self._needs_parents and not needed:
+            needed = ". It may still need the former folder"
+        if needed or self._context.clock.wall() - fork.time < REPORTED_S:
             yield (
                 f"The cluster was rolled back, or a copy was started: {fork.reason}. Its history has forked from "
-                f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}"
-                + (f". Tables that still need the former folder: {inheriting}" if inheriting else "")
+                f"clusters/{fork.parents[0]}, which it leaves alone, and continues in clusters/{root.name}{needed}"
             )
 
     def _failed_jobs(self) -> Iterator[str]:

@@ -49,7 +49,7 @@ class TableArchiver:
         self._snapshot: SnapshotCopy | None = None
         self._waiting: list[asyncio.Future[Cut | None]] = []
         self._woken = asyncio.Event()
-        self._copy_at = self._changed_at = 0.0
+        self._copy_at, self._changed_at = 0.0, float("-inf")
         self._store_failed = self._deleted = self._verifies = False
         self.problem = ""
         self.through = int(context.clock.wall() * 1000)
@@ -265,9 +265,10 @@ class TableArchiver:
         if changes.holds_changes:
             return
         self.through = changes.through
-        is_idle = len(self.manifest.runs) == runs
-        self._changed_at = self._changed_at if is_idle else began
-        self._copy_at = began + (self._idle_pause_s() if is_idle else self._context.settings.archive_interval)
+        if len(self.manifest.runs) != runs:
+            self._changed_at = began
+        quiet_s = max(began - self._changed_at, self._context.settings.archive_interval)
+        self._copy_at = began + min(quiet_s, self._idle_pause_s())  # each empty poll doubles the pause
 
 
 def _resolve(waiting: list[asyncio.Future[Cut | None]], cut: Cut | None) -> None:

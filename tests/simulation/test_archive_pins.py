@@ -12,6 +12,7 @@ from tests.simulation.test_archive_damage import DAY_S, problems, run
 from tests.simulation.test_archive_strain import context_of, folder_of, watch
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
 from trizone.router.backups import restore_job
 
@@ -217,11 +218,48 @@ def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
             restoring = asyncio.create_task(fork.restored("RestoreTableFromBackup", BackupArn=arn))
             await pass_time(fork, 61)
             disk.state = "ample"
-            await fork.until(lambda: "still need" not in problems(fork), "copy")
+            await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
             await asyncio.sleep(15)
+            assert "may still need" in problems(fork)
             copied.set()
             assert await restoring == items
             await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.parametrize("sign", ["status", "pin"])
+def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
+    async def story(fork, objects):
+        async def slowly(key):
+            if key.startswith("catalogs/"):
+                await asyncio.sleep(2)
+
+        def is_pinned():
+            return any(key.startswith("pins/") for key in objects)
+
+        await fork.back_up()
+        await fork.stop()
+        other = ClusterCopy(fork.world, "other", fork)
+        try:
+            await other.start()
+            await other.delete_backup()
+            await other.stop()
+        finally:
+            await other.cluster.close()
+        watch(fork.world.store, "put", slowly)
+        watch(fork.world.store, "get", slowly)
+        await fork.start()
+        if sign == "pin":
+            await fork.until(is_pinned, "pin")
+            await fork.until(lambda: not is_pinned(), "remove its pin")
+        else:
+            await fork.until(lambda: "has forked" in (text := problems(fork)) and "still need" not in text, "copy")
+        alone = MemoryObjectStore()
+        alone.objects = {key: data for key, data in objects.items() if fork.root.name in key}
+        latest = await read_latest(alone, fork.root.name)
+        for key, (_, _, items) in fork.backups.items():
+            assert await archived_items(alone, latest.backups[key].source) == items
 
     run(story)
 

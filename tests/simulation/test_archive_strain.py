@@ -380,3 +380,25 @@ def test_busy_tables_take_turns_and_a_backup_does_not_wait(monkeypatch):
             assert await restored(copy, backup) == backup[2]
 
     run(story)
+
+
+def test_a_table_that_pauses_briefly_is_not_polled_like_an_idle_one(monkeypatch):
+    async def story(copy, _):
+        async def count(key):
+            uploads.extend([key] if "/data/" in key else [])
+
+        await copy.note_moment()
+        uploads, now = [], asyncio.get_running_loop().time
+        watch(copy.world.store, "put", count)
+        partitions = len(copy.topology.partitions)
+        monkeypatch.setattr("trizone.autoadmin.archive.table_archiver.IDLE_READS_PER_SECOND", partitions / 15)
+        for _ in range(2):
+            uploads.clear()
+            began = now()
+            await copy.write()
+            await copy.until(lambda: uploads, "upload")
+            took = now() - began
+            await asyncio.sleep(3)
+        assert took < 3
+
+    run(story)
