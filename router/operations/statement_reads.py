@@ -11,11 +11,11 @@ import orjson
 from trizone.cluster.cost import item_cost
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import validation
+from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled, Template
 from trizone.dynamo.indexes import projected_names
-from trizone.dynamo.keys import next_key
+from trizone.dynamo.keys import next_key, row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.consumed import body_of, consumed_member
@@ -23,7 +23,7 @@ from trizone.router.context import RequestContext
 from trizone.router.operations.replies import failure
 from trizone.router.partiql import columns
 from trizone.router.partiql.next_token import Position, decode_token, encode_token, fingerprint
-from trizone.router.partiql.planning import ReadPlan, key_values, plan_select
+from trizone.router.partiql.planning import ReadPlan, item_key, key_values, plan_select
 from trizone.router.partiql.schema_checks import check_key_types, check_select
 from trizone.router.partiql.spans import Span, Spans
 from trizone.router.partiql.statements import Select
@@ -55,9 +55,10 @@ def plan_read(
     select: Select, values: list[AttributeValue], body: dict[str, Any], table: Table, context: RequestContext
 ) -> Plan:
     """Validate and plan an ExecuteStatement request with a SELECT. Raises ApiError."""
+    check_select(select, table)
+    if "Limit" not in body and "NextToken" not in body and (row := _single_row(select, values, table)):
+        return _get(select, row, table, body, context)
     read = _read(select, values, body, table, context)
-    if read.reading.whole_key and read.target.index is None and not body.keys() & {"Limit", "NextToken"}:
-        return _get(read, body, context)
 
     async def run() -> bytes:
         page, number = await _read_pages(read, Page(body.get("Limit", 0)), context)
@@ -69,7 +70,6 @@ def plan_read(
 def _read(
     select: Select, values: list[AttributeValue], body: dict[str, Any], table: Table, context: RequestContext
 ) -> _Read:
-    check_select(select, table)
     projection = columns.node_projection(select)
     target = _target(select, body, table, projection, context)
     reading = plan_select(select, values, target.keys)
@@ -214,18 +214,28 @@ def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
 # --- single items ---
 
 
-def _get(read: _Read, body: dict[str, Any], context: RequestContext) -> Plan:
-    """Read one key's row as GetItem does. Its row key is the start of the key's range."""
-    consistent = read.template.consistent
-    row, _ = _bounds(read, read.reading.ranges[0])
-    table = read.target.table
-    get = storage_pb2.Get(key=row, consistent=consistent, projection=read.template.projection)
+def _single_row(select: Select, values: list[AttributeValue], table: Table) -> bytes:
+    """The row key, if the statement names one valid key of the table and nothing else."""
+    found = None if select.source.index or select.order else item_key(select.where, values, table.keys)
+    if found is None or found[1] is not None:
+        return b""
+    try:
+        validate_key(table, found[0])
+    except ApiError:  # a SELECT words it as Query does
+        return b""
+    return row_key(table.keys, table.attribute_types, found[0])
+
+
+def _get(select: Select, row: bytes, table: Table, body: dict[str, Any], context: RequestContext) -> Plan:
+    """Read one row as GetItem does."""
+    consistent = body.get("ConsistentRead", False)
+    get = storage_pb2.Get(key=row, consistent=consistent, projection=projection_of(select))
 
     def answer(reply: storage_pb2.Reply) -> bytes:
         if reply.HasField("failure"):
             raise failure(reply)
         return body_of(
-            b',"Items":[%b]' % row_of(read.select, reply.item.item),
+            b',"Items":[%b]' % row_of(select, reply.item.item),
             consumed_member(
                 table, item_cost(reply.item.size, consistent=consistent), body.get("ReturnConsumedCapacity")
             ),

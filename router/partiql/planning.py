@@ -21,14 +21,12 @@ class ReadPlan(msgspec.Struct, frozen=True):
 
     `ranges` are key conditions, one partition key each, read in order; a scan has none. Rows must also match `filter`.
     `keyed_filter`: the filter is the remainder after extracting a key condition, rather than containing it.
-    `whole_key`: the only range is a single row, without a filter.
     """
 
     ranges: tuple[tree.Condition, ...] = ()
     filter: tree.Condition | None = None
     reverse: bool = False
     keyed_filter: bool = False
-    whole_key: bool = False
 
 
 class Branch(msgspec.Struct, frozen=True):
@@ -39,7 +37,7 @@ class Branch(msgspec.Struct, frozen=True):
     rest: tuple[tree.Condition, ...]
 
 
-# --- the one item of a write, or of a read in a batch ---
+# --- the one item of a write or read ---
 
 
 def item_key(
@@ -82,8 +80,7 @@ def _read_by_key(where: tree.Condition, values: Sequence[AttributeValue], keys: 
     branch = _branch(where, keys)
     if branch is not None:
         ranges = [joined([*_equalities(keys, each), *branch.range]) for each in _distinct(branch.hashes, values)]
-        whole_key = len(ranges) == 1 and not branch.rest and _equates_all(branch.range, keys)
-        return ReadPlan(_conditions(ranges), joined(branch.rest), keyed_filter=True, whole_key=whole_key)
+        return ReadPlan(_conditions(ranges), joined(branch.rest), keyed_filter=True)
     for node in conjuncts(where):
         branches = [_branch(part, keys) for part in disjuncts(node)] if isinstance(node, tree.Or) else []
         found = [branch for branch in branches if branch is not None]
@@ -131,12 +128,6 @@ def _range(rest: list[tree.Condition], keys: KeySchema) -> tuple[tree.Condition,
         if last:
             break
     return tuple(taken)
-
-
-def _equates_all(conditions: Sequence[tree.Condition], keys: KeySchema) -> bool:
-    return len(conditions) == len(keys.range) and all(
-        equated(condition, name) is not None for condition, name in zip(conditions, keys.range, strict=True)
-    )
 
 
 def _union(branches: Sequence[Branch], values: Sequence[AttributeValue], keys: KeySchema) -> tuple[tree.Condition, ...]:
