@@ -46,7 +46,7 @@ class Archiver:
         self._random = random
         self._claim: FolderClaim | None = None
         self._is_claimed = False
-        self._needs_parents = True  # until a step has shown otherwise
+        self._was_copying = self._needs_parents = True  # as of the last copy of the catalog
         self._new_root = ""
         self._needs: dict[int, Needs] = {}
         self._copied_at = (0, 0)
@@ -115,22 +115,24 @@ class Archiver:
 
     async def _keep_catalog_and_pins(self, claim: FolderClaim) -> None:
         """A restore without this cluster reads the copy of the catalog, so the parents are needed until it is new."""
+        context, tables = self._context, self.tables.values() if claim.fork else ()
         is_read = claim.fork is not None and self._is_read(claim.fork.parents)
-        needs_pin = is_read or bool(claim.fork and any(each.needs_pin for each in self.tables.values()))
-        needs_parents = is_read or bool(claim.fork and any(each.is_inheriting for each in self.tables.values()))
+        is_copying = is_read or any(each.needs_pin for each in tables)
+        needs_parents = is_read or any(each.is_inheriting for each in tables)
+        self._was_copying |= is_copying
         self._needs_parents |= needs_parents
         self._log_pins()
         try:
-            if needs_pin:
-                await claim.pins.hold(self._context.settings.archive_grace_period)
+            if is_copying or (self._was_copying and claim.fork and BACKUPS.all(context.control.topology.records)):
+                await claim.pins.hold(context.settings.archive_grace_period)
+            else:
+                await claim.pins.release()
         except ObjectStoreError:
             with contextlib.suppress(ObjectStoreError):  # the pin matters more to the operator
                 await self._copy_catalog(claim)
             raise
         await self._copy_catalog(claim)
-        self._needs_parents = needs_parents
-        if not needs_pin:
-            await claim.pins.release()
+        self._was_copying, self._needs_parents = is_copying, needs_parents
 
     def _log_pins(self) -> None:
         reports = set(self._pin_reports())
@@ -159,7 +161,7 @@ class Archiver:
         return claim, [int(name) for name in folders if name.isascii() and name.isdecimal() and len(name) < 19]
 
     async def _stop_tables(self) -> None:
-        self._is_claimed, self._needs_parents = False, True
+        self._is_claimed, self._was_copying, self._needs_parents = False, True, True
         await stop(*self._tasks.values())
         self._tasks, self.tables = {}, {}
 

@@ -73,17 +73,17 @@ class TableArchiver:
     @property
     def is_inheriting(self) -> bool:
         """Whether it still needs objects in a parent's folder."""
-        return self._inherits(self._needs().unlisted)
+        return self._inherits(self._needs().unlisted | self._needs().creating)
 
     @property
     def needs_pin(self) -> bool:
         """The same, but a backup that is lost already must not keep a parent's space for ever."""
-        return self._inherits(self._backups.due(self._needs().unlisted))
+        return self._inherits(self._backups.due(self._needs().unlisted | self._needs().creating))
 
-    def _inherits(self, unlisted: dict[str, Backup]) -> bool:
+    def _inherits(self, backups: dict[str, Backup]) -> bool:
         if not self._writer.is_open:
             return (fork := self._writer.claim.fork) is not None and self._table < fork.next_table
-        sources = (backup.source for backup in unlisted.values())
+        sources = (backup.source for backup in backups.values())
         return self.manifest.inherited or any(at and at.root != self.root for at in sources)
 
     def problems(self) -> Iterator[str]:

@@ -7,9 +7,10 @@ import contextlib
 
 import pytest
 
-from tests.simulation.scenarios.histories import ClusterCopy, archived_items
+from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.simulation.test_archive_damage import DAY_S, problems, run
 from tests.simulation.test_archive_strain import context_of, folder_of, watch
+from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.objects.memory import MemoryObjectStore
@@ -261,6 +262,58 @@ def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
         for key, (_, _, items) in fork.backups.items():
             assert await archived_items(alone, latest.backups[key].source) == items
 
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups():
+    async def refuse(key):
+        if key.startswith("catalogs/"):
+            raise StoreUnavailableError(f"{key}: Input/output error")
+
+    async def story(fork, objects):
+        async with parted(fork, "tight") as (_, disk):
+            watch(fork.world.store, "put", refuse)
+            disk.state = "ample"
+            await fork.until(lambda: "may still need" in problems(fork), "copy")
+            for _ in range(3):
+                await pass_time(fork, 0.6 * DAY_S)
+            latest = await read_latest(fork.world.store, fork.root.name)
+            for key, (_, _, items) in fork.backups.items():
+                assert await archived_items(fork.world.store, latest.backups[key].source) == items
+            while fork.backups:
+                await fork.delete_backup()
+            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(monkeypatch):
+    async def read_later(*arguments):
+        await asyncio.sleep(0.1)
+        return is_readable and await read(*arguments)
+
+    async def story(fork, objects):
+        nonlocal is_readable
+        await fork.note_moment()
+        await fork.call("DeleteTable", TableName=TABLE)
+        await fork.stop()
+        other = ClusterCopy(fork.world, "other", fork)
+        try:
+            await other.start()
+            await asyncio.sleep(3)
+        finally:
+            await other.cluster.close()
+        await fork.start()
+        await fork.until(lambda: "has forked" in problems(fork), "fork")
+        await asyncio.sleep(10)
+        assert ("still need" in problems(fork), any(key.startswith("pins/") for key in objects)) == (True, True)
+        is_readable = True
+        await fork.until(lambda: "still need" not in problems(fork), "finish the backup")
+
+    is_readable, read = False, BackupKeeper._read
+    monkeypatch.setattr(BackupKeeper, "_read", read_later)
     run(story)
 
 
