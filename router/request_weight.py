@@ -15,7 +15,7 @@ WEIGHT_MIN: Final = 32 << 10
 VALUE_WEIGHT: Final = 128
 """Of one JSON object. Many small attributes cost far more than one long string of their size."""
 MEMBER_WEIGHT: Final = 8 << 10
-"""Of one item or statement of a batch or transaction. A key to read weighs less: its reply counts separately."""
+"""Of one statement, or one item of a transaction. Those of a batch weigh less, because they share calls to nodes."""
 SAMPLE_BYTES: Final = 64 << 10
 """Only the beginning of a larger body is counted, and only its two ends are searched for the table."""
 
@@ -37,7 +37,7 @@ _OTHER: Final = _Kind()
 _KINDS: Final = {
     _DYNAMODB + b"Scan": _Kind(weight_min=4 * WEIGHT_MIN),
     _DYNAMODB + b"BatchGetItem": _Kind(_FIRST_TABLE, b"}}", member_weight=MEMBER_WEIGHT // 4),
-    _DYNAMODB + b"BatchWriteItem": _Kind(_FIRST_TABLE, b'Request"'),
+    _DYNAMODB + b"BatchWriteItem": _Kind(_FIRST_TABLE, b'Request"', member_weight=MEMBER_WEIGHT // 4),
     _DYNAMODB + b"TransactGetItems": _Kind(_TABLE, b'"TableName"'),
     _DYNAMODB + b"TransactWriteItems": _Kind(_TABLE, b'"TableName"'),
     _DYNAMODB + b"ExecuteStatement": _Kind(_STATEMENT_TABLE),
