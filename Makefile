@@ -71,21 +71,21 @@ bench-peers: $(READY_TO_DEVELOP)   ## the same beside other servers of the API, 
 bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per request
 	tools/bench $(ARGS)
 
-proto: $(READY_TO_DEVELOP)         ## generate cluster/wire/ from proto/
+proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## docs/configuration.md and deploy/kubernetes/monitoring.yaml from what they tell of
+generated: $(READY_TO_DEVELOP)     ## docs/running/configuration.md and deploy/kubernetes/monitoring.yaml from what they tell of
 	.venv/bin/python tools/configuration.py
 	.venv/bin/python tools/kubernetes_rules.py
 
 clean:                             ## remove what the tools made; keeps data
 	tools/clean
 
-$(READY_TO_RUN): pyproject.toml dynamo/_item_scan.c
+$(READY_TO_RUN): pyproject.toml trizone/dynamo/_item_scan.c
 	tools/install run
 
-$(READY_FOR_CONSOLE): pyproject.toml dynamo/_item_scan.c
+$(READY_FOR_CONSOLE): pyproject.toml trizone/dynamo/_item_scan.c
 	tools/install console
 
-$(READY_TO_DEVELOP): pyproject.toml dynamo/_item_scan.c
+$(READY_TO_DEVELOP): pyproject.toml trizone/dynamo/_item_scan.c
 	tools/install develop

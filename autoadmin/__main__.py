@@ -6,21 +6,21 @@ import asyncio
 import logging
 import sys
 
+from trizone.autoadmin.consensus.state import LmdbState, StateError
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.launcher_client import LauncherClient
 from trizone.autoadmin.metrics import AutoAdminMetrics
 from trizone.autoadmin.service import AutoAdmin
-from trizone.autoadmin.state import LmdbState, StateError
-from trizone.cluster.access import AUTO_ADMIN
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.executor import ThreadExecutor
-from trizone.cluster.grpc_security import security_of
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.lmdb_build import require_bundled_lmdb
+from trizone.cluster.monitoring.status_server import StatusServer
+from trizone.cluster.monitoring.telemetry import process_registry
+from trizone.cluster.net.grpc_security import security_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, until_stopped
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.executor import ThreadExecutor
+from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
+from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.status_server import StatusServer
-from trizone.cluster.telemetry import process_registry
 
 _log = logging.getLogger("autoadmin")
 

@@ -17,12 +17,12 @@ import logging
 
 from google.protobuf.message import DecodeError
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange, adopted
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, adopted
+from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control
-from trizone.autoadmin.member import NotLeader
-from trizone.cluster.convert import update_from_wire
-from trizone.cluster.topology import Topology, UpdateRefused
-from trizone.cluster.transport import Transport, TransportError
+from trizone.cluster.catalog.convert import update_from_wire
+from trizone.cluster.catalog.topology import Topology, UpdateRefused
+from trizone.cluster.net.transport import Transport, TransportError
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.errors import internal
 

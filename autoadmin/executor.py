@@ -10,20 +10,20 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
-from trizone.autoadmin.actions import Action
-from trizone.autoadmin.catalog import Catalog, CatalogChange, Counters, first_change
+from trizone.autoadmin.catalog.actions import Action
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change
+from trizone.autoadmin.catalog.size_limit import SizeLimit
+from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.index_delay import IndexDelay
-from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
-from trizone.autoadmin.performing import perform
-from trizone.autoadmin.planner import Rules, plan_repairs, plan_tables
+from trizone.autoadmin.plans.performing import perform
+from trizone.autoadmin.plans.planner import Rules, plan_repairs, plan_tables
 from trizone.autoadmin.plans.situation import Situation
-from trizone.autoadmin.size_limit import SizeLimit
-from trizone.autoadmin.view import View
-from trizone.cluster.clock import Clock
-from trizone.cluster.convert import update_to_wire
-from trizone.cluster.running_time import RunningTime
-from trizone.cluster.tasks import start, unwrap
-from trizone.cluster.topology import Topology, UpdateRefused
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.convert import update_to_wire
+from trizone.cluster.catalog.topology import Topology, UpdateRefused
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.running_time import RunningTime
+from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.errors import ApiError
 

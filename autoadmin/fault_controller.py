@@ -17,14 +17,14 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from trizone.cluster.access import REPLICATOR, ROUTER
-from trizone.cluster.clock import Clock
 from trizone.cluster.faults import messages
 from trizone.cluster.faults.messages import FaultState, NodeLocation, StoppedNodes
 from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
-from trizone.cluster.sender import Sender
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import Handlers, Stream
+from trizone.cluster.net.sender import Sender
+from trizone.cluster.net.transport import Handlers, Stream
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.access import REPLICATOR, ROUTER
 
 ACTIVE_MAX: Final = 100
 ENDED_MAX: Final = 1_000

@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import replace
 
-from trizone.autoadmin.actions import Action, ActivateIndexes
+from trizone.autoadmin.catalog.actions import Action, ActivateIndexes
 
 
 class IndexDelay:

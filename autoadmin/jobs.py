@@ -7,12 +7,20 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange
-from trizone.autoadmin.record_changes import with_records
-from trizone.autoadmin.view import View
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.jobs import (
+    ENDED_JOBS_KEPT_S,
+    ENDED_JOBS_MAX,
+    INDEX_JOB,
+    JOBS,
+    Job,
+    PartProgress,
+    index_job_id,
+)
+from trizone.cluster.catalog.topology import CatalogTable, Partition, Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX, INDEX_JOB, JOBS, Job, PartProgress, index_job_id
-from trizone.cluster.topology import CatalogTable, Partition, Topology
 from trizone.cluster.wire import node_pb2
 
 _HASH_BYTES = 16

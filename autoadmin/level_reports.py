@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.regions import readers_of
 
 SETTLE_SECONDS = 10.0

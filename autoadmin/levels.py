@@ -7,13 +7,13 @@ import logging
 from contextlib import suppress
 
 from trizone.autoadmin.adoption import Adoption
-from trizone.autoadmin.catalog import Catalog, CatalogChange, with_levels
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, with_levels
+from trizone.autoadmin.consensus.gathering import PRESENT_SECONDS
+from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control
-from trizone.autoadmin.gathering import PRESENT_SECONDS
 from trizone.autoadmin.level_reports import LevelReports
-from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
 from trizone.cluster.features import too_old
-from trizone.cluster.transport import Stream, TransportError
+from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2
 
 CHECK_SECONDS = 1.0

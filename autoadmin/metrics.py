@@ -8,8 +8,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from trizone.autoadmin.service import AutoAdmin
-from trizone.cluster.splits import SPLIT_CAUSES, split_summary
-from trizone.cluster.topology import PartitionState
+from trizone.cluster.catalog.splits import SPLIT_CAUSES, split_summary
+from trizone.cluster.catalog.topology import PartitionState
 
 
 class AutoAdminMetrics(Collector):

@@ -8,10 +8,10 @@ from functools import partial
 
 from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.adoption import Adoption
-from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.scaling import PeakTracker, Units, with_scaled_tables
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import AutoAdminSettings
 
 INTERVAL_S, INTERVAL_MAX_S = 1.0, 4.0

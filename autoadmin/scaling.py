@@ -12,11 +12,11 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange, next_change
-from trizone.autoadmin.record_changes import with_records
-from trizone.cluster.scaling_activities import ACTIVITIES, ScalingActivity, activities_id
-from trizone.cluster.throttling import policy_of
-from trizone.cluster.topology import CatalogTable
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.cluster.catalog.scaling_activities import ACTIVITIES, ScalingActivity, activities_id
+from trizone.cluster.catalog.throttling import policy_of
+from trizone.cluster.catalog.topology import CatalogTable
 from trizone.dynamo.scaling import SCALE_IN_MINUTES, capacity_owner, targets_in, tracked_units, with_capacity_owner
 from trizone.dynamo.table import Index, ScalableTarget, Table
 from trizone.dynamo.throughput_changes import changed_throughput, next_decrease_at

@@ -16,33 +16,41 @@ from trizone.autoadmin.admission.policy import publish_policy
 from trizone.autoadmin.admission.service import Admission
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.service import ArchiveService
-from trizone.autoadmin.catalog import with_node
+from trizone.autoadmin.calls.nodes import Nodes
+from trizone.autoadmin.calls.records import RecordCalls
+from trizone.autoadmin.calls.tables import Tables
+from trizone.autoadmin.calls.users import Users
+from trizone.autoadmin.catalog.changes import with_node
+from trizone.autoadmin.catalog_sender import Follower
+from trizone.autoadmin.consensus.gathering import Gathering
+from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
+from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
+from trizone.autoadmin.consensus.state import StateStore
 from trizone.autoadmin.executor import Control, Make
-from trizone.autoadmin.follower import Follower
-from trizone.autoadmin.gathering import Gathering
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels, caller_name
-from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
-from trizone.autoadmin.nodes import Nodes
-from trizone.autoadmin.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
-from trizone.autoadmin.planner import Rules
-from trizone.autoadmin.record_calls import RecordCalls
+from trizone.autoadmin.plans.planner import Rules
+from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
-from trizone.autoadmin.state import StateStore
-from trizone.autoadmin.summary import Summary, summary
-from trizone.autoadmin.tables import Tables
-from trizone.autoadmin.users import Users
-from trizone.cluster.archive.client import METHOD as ARCHIVE_METHOD
-from trizone.cluster.clock import Clock
-from trizone.cluster.convert import node_from_wire, update_to_wire
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.catalog.convert import node_from_wire, update_to_wire
+from trizone.cluster.catalog.splits import SPLIT_METHOD
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
+from trizone.cluster.net.transport import (
+    Handlers,
+    Server,
+    Stream,
+    StreamHandler,
+    Transport,
+    TransportError,
+    UnaryHandler,
+)
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
-from trizone.cluster.random_source import RandomSource, SystemRandom
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.splits import SPLIT_METHOD
-from trizone.cluster.topology import Topology
-from trizone.cluster.transport import Handlers, Server, Stream, StreamHandler, Transport, TransportError, UnaryHandler
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 DECIDE_SECONDS = 1.0

@@ -16,11 +16,11 @@ from contextlib import nullcontext
 import uvloop
 
 from bench import growth, lag, rebuild
-from bench.calls import call, prepare
 from bench.expressions import EXPRESSIONS
-from bench.load import Measured, all_of, for_seconds, run
-from bench.requests import WORKLOADS, Make, Requests
-from bench.server import cpu_by_process, started_cluster
+from bench.harness.calls import call, prepare
+from bench.harness.load import Measured, all_of, for_seconds, run
+from bench.harness.requests import WORKLOADS, Make, Requests
+from bench.harness.server import cpu_by_process, started_cluster
 from bench.transactions import TRANSACTIONS
 
 LOAD_CONNECTIONS = 16

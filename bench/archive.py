@@ -16,10 +16,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from bench.requests import create_table, key_of
-from bench.server import cpu_seconds, running_cluster
-from trizone.api_client import connect
-from trizone.status import read_status
+from bench.harness.requests import create_table, key_of
+from bench.harness.server import cpu_seconds, running_cluster
+from trizone.client.api_client import connect
+from trizone.client.status import read_status
 
 CLIENTS = 6
 SETTLE_S = 15

@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from tests.unit.signing import ACCESS_KEY, NOW, SECRET, signed
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.credentials import Credentials, KnownKey

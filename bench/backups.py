@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from bench import load
-from bench.requests import WORKLOADS, Requests, create_table, key_of
-from bench.server import cpu_seconds, megabytes, started_cluster
-from trizone.api_client import ApiClient, connect
+from bench.harness import load
+from bench.harness.requests import WORKLOADS, Requests, create_table, key_of
+from bench.harness.server import cpu_seconds, megabytes, started_cluster
+from trizone.client.api_client import ApiClient, connect
 
 TABLE = "source"
 BATCH_ITEMS = 25

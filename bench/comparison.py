@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from bench import requests
-from bench.requests import TOKEN, WORKLOADS, Requests, item_of
+from bench.harness import requests
+from bench.harness.requests import TOKEN, WORKLOADS, Requests, item_of
 
 COUNTERS = 1_000
 BATCH = 25

@@ -16,15 +16,15 @@ from itertools import cycle
 import uvloop
 from playwright.sync_api import Browser, Page
 
-from bench import load
-from bench.browser import chromium, running_console, visit
+from bench.harness import load
+from bench.harness.browser import chromium, running_console, visit
+from bench.harness.requests import create_table, http_request, key_of
+from bench.harness.server import cpu_seconds, megabytes, started_cluster
 from bench.pairs import median_interval
-from bench.requests import create_table, http_request, key_of
-from bench.server import cpu_seconds, megabytes, started_cluster
-from trizone.api_client import ApiClient
+from trizone.cli.table_files import schema
+from trizone.client.api_client import ApiClient
+from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
-from trizone.table_files import schema
-from trizone.target import parse_endpoint
 
 NODE = "us-east-1c-1"
 HIDE_TAB = """Object.defineProperty(document, "visibilityState", {value: "hidden"});

@@ -16,14 +16,14 @@ from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
-from bench.calls import call, prepare
-from bench.server import cpu_seconds, megabytes, running_cluster
+from bench.harness.calls import call, prepare
+from bench.harness.server import cpu_seconds, megabytes, running_cluster
 from trizone.cluster.configuration import read_settings
-from trizone.cluster.grpc_transport import GrpcTransport
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import node_pb2
-from trizone.data_directory import DataDirectory
+from trizone.local.data_directory import DataDirectory
 
 GATHERED = ("--leaders", "gathered")
 PARTITIONS_PER_TABLE = 3

@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from bench import requests
-from bench.requests import Requests, item_of, key_of
+from bench.harness import requests
+from bench.harness.requests import Requests, item_of, key_of
 
 
 def _plain_put(made: Requests, dice: random.Random) -> bytes:

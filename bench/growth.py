@@ -17,10 +17,10 @@ from typing import Any
 
 import uvloop
 
-from bench.calls import call, call_raw, prepare
-from bench.load import Measured, for_seconds, run
-from bench.requests import Requests, item_of, key_of
-from bench.server import cpu_seconds, megabytes, running_cluster
+from bench.harness.calls import call, call_raw, prepare
+from bench.harness.load import Measured, for_seconds, run
+from bench.harness.requests import Requests, item_of, key_of
+from bench.harness.server import cpu_seconds, megabytes, running_cluster
 
 SMALL = 10_000
 BATCH = 25

@@ -11,12 +11,12 @@ from itertools import count, cycle, islice
 from pathlib import Path
 from typing import Any
 
-from bench import load
-from bench.calls import call, prepare
-from bench.requests import http_request
-from bench.server import started_cluster
+from bench.harness import load
+from bench.harness.calls import call, prepare
+from bench.harness.requests import http_request
+from bench.harness.server import started_cluster
+from trizone.client.status import read_status
 from trizone.dynamo.keys import partition_hash
-from trizone.status import read_status
 
 TABLE = "heat"
 HOT_KEYS = 20

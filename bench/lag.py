@@ -20,9 +20,9 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from bench.load import all_of, run
-from bench.requests import http_request
-from bench.server import READY
+from bench.harness.load import all_of, run
+from bench.harness.requests import http_request
+from bench.harness.server import READY
 
 REGIONS = ("us-east-1", "eu-west-1")
 TABLE = "lag"

@@ -1,6 +1,6 @@
 """`python -m bench.messages`: the cost of a round trip between processes, over gRPC and over a Unix socket.
 
-Compare versions of grpcio with it, each in an environment of its own (docs/decisions/0018-grpc-version.md).
+Compare versions of grpcio with it, each in an environment of its own (docs/developing/decisions/0018-grpc-version.md).
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import time
 import grpc
 import uvloop
 
-from bench.server import cpu_seconds
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import Handlers, Stream
+from bench.harness.server import cpu_seconds
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Handlers, Stream
 
 METHOD = "Bench/Echo"
 MESSAGE = bytes(1_000)

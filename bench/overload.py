@@ -26,10 +26,10 @@ from urllib.request import urlopen
 
 import uvloop
 
-from bench.flood import Flooded, drained_rate, flood, probe
-from bench.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
+from bench.harness.flood import Flooded, drained_rate, flood, probe
+from bench.harness.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
+from bench.harness.server import started_cluster
 from bench.pairs import checked_out
-from bench.server import started_cluster
 
 LEVEL_MIN = 0.8
 PEAK_MIN = 0.9

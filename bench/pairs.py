@@ -22,11 +22,11 @@ from pathlib import Path
 
 import uvloop
 
-from bench.calls import prepare
 from bench.comparison import COMPARISON
-from bench.load import all_of, for_seconds, run
-from bench.requests import ITEMS, QUERY_PARTITIONS, Requests, create_table, key_of
-from bench.server import cpu_seconds, started_cluster
+from bench.harness.calls import prepare
+from bench.harness.load import all_of, for_seconds, run
+from bench.harness.requests import ITEMS, QUERY_PARTITIONS, Requests, create_table, key_of
+from bench.harness.server import cpu_seconds, started_cluster
 
 ROOT = Path(__file__).resolve().parents[1]
 WARM_UP_S = 0.3

@@ -26,11 +26,11 @@ from pathlib import Path
 import uvloop
 
 from bench.__main__ import LOAD_CONNECTIONS, measure
-from bench.calls import prepare
 from bench.comparison import COMPARISON
-from bench.load import Measured, all_of, run
-from bench.requests import Requests
-from bench.server import started_cluster
+from bench.harness.calls import prepare
+from bench.harness.load import Measured, all_of, run
+from bench.harness.requests import Requests
+from bench.harness.server import started_cluster
 
 FOLDER = Path(".peers")
 START_S = 30.0

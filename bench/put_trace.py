@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bench.calls import prepare
-from bench.requests import WORKLOADS, Requests
-from bench.server import started_cluster
+from bench.harness.calls import prepare
+from bench.harness.requests import WORKLOADS, Requests
+from bench.harness.server import started_cluster
 
 PUTS = 1_000
 STEPS = {
-    "router.http:HttpConnection.data_received": "parse",
+    "router.http.connection:HttpConnection.data_received": "parse",
     "router.gateway:Gateway.handle": "check and route",
     "cluster.requests.lane:Lane._messages": "build the request",
     "storagenode.serving.dispatch:Dispatcher.dispatch": "decide and propose",

@@ -18,8 +18,8 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
-from bench.load import Measured, all_of, for_seconds, run
-from bench.requests import Requests, http_request
+from bench.harness.load import Measured, all_of, for_seconds, run
+from bench.harness.requests import Requests, http_request
 
 SMALL_LOG = (
     *("--set", f"log_segment_bytes={4 << 20}"),

@@ -13,15 +13,15 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
-from bench.calls import call, prepare
-from bench.load import Measured, all_of, run
-from bench.requests import http_request
-from bench.server import megabytes, started_cluster
-from trizone.admin_calls import AdminConnection, connect_admin
-from trizone.cluster.jobs import JOBS
-from trizone.cluster.topology import Partition
-from trizone.splitting import follow_job, start_split
-from trizone.users import settings_of
+from bench.harness.calls import call, prepare
+from bench.harness.load import Measured, all_of, run
+from bench.harness.requests import http_request
+from bench.harness.server import megabytes, started_cluster
+from trizone.client.admin_calls import AdminConnection, connect_admin
+from trizone.client.splitting import follow_job, start_split
+from trizone.client.users import settings_of
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.topology import Partition
 
 TABLE = "splits"
 PAUSE_S_MAX = 0.3

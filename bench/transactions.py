@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from bench import requests
-from bench.requests import TOKEN, Requests, item_of, key_of
+from bench.harness import requests
+from bench.harness.requests import TOKEN, Requests, item_of, key_of
 from trizone.dynamo.keys import partition_hash, split_hashes
 
 PARTITIONS = 3

@@ -17,11 +17,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from bench.requests import item_of
-from bench.server import cpu_seconds, megabytes, started_cluster
-from trizone.api_client import ApiClient, connect
+from bench.harness.requests import item_of
+from bench.harness.server import cpu_seconds, megabytes, started_cluster
+from trizone.cli.table_files.schema import schema_with_keys
+from trizone.client.api_client import ApiClient, connect
 from trizone.dynamo.item import item_size
-from trizone.table_files.schema import schema_with_keys
 
 SCHEMA = schema_with_keys({"pk": "S", "sk": "S"}).request
 ROW = "| {:<22} | {:>7} | {:>6} | {:>12} | {:>10} | {:>9} |"

@@ -13,7 +13,7 @@ RUN python3 -c 'import tomllib; print(*tomllib.load(open("/source/pyproject.toml
 COPY . /source/
 RUN /opt/trizone/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps /source \
     && /opt/trizone/bin/pip uninstall --yes --quiet pip setuptools
-# This file allows `trizone container`: see cluster/image.py.
+# This file allows `trizone container`: see trizone/cluster/runtime/image.py.
 RUN touch /opt/trizone/container-image
 
 FROM ${PYTHON_IMAGE}

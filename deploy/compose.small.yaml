@@ -2,7 +2,7 @@
 #
 #   docker compose -f deploy/compose.small.yaml up --build --wait       then talk to http://127.0.0.1:8000
 #
-# docs/install.md says more. Data is in named volumes: `down` keeps them, `down --volumes` does not.
+# docs/running/install.md says more. Data is in named volumes: `down` keeps them, `down --volumes` does not.
 name: trizone-small
 
 x-node: &node

@@ -4,7 +4,7 @@
 #   docker compose -f deploy/compose.yaml up --build --wait         then talk to http://127.0.0.1:8000
 #   docker compose -f deploy/compose.yaml up -d --scale storagenode-a=3 --no-recreate
 #
-# docs/install.md says more. Data is in named volumes: `down` keeps them, `down --volumes` does not.
+# docs/running/install.md says more. Data is in named volumes: `down` keeps them, `down --volumes` does not.
 name: trizone
 
 x-service: &service
@@ -119,7 +119,7 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     networks: [cluster]
-    # The loopback address only: give clients of other machines HTTPS first (docs/security.md).
+    # The loopback address only: give clients of other machines HTTPS first (docs/running/security.md).
     ports: ["${TRIZONE_PUBLISH:-127.0.0.1:8000}:8000"]
     volumes: ["./haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     logging: *logging

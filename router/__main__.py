@@ -8,17 +8,17 @@ import logging
 import os
 import sys
 
-from trizone.cluster.access import ROUTER
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.grpc_security import security_of
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.image import started_by_image
+from trizone.cluster.monitoring.status_server import StatusServer
+from trizone.cluster.monitoring.telemetry import process_registry
+from trizone.cluster.net.grpc_security import security_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, settle_garbage, until_stopped
-from trizone.cluster.random_source import SystemRandom
-from trizone.cluster.sealing import SealError, read_keyring
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.image import started_by_image
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.access import ROUTER
+from trizone.cluster.security.secrets import SealError, read_keyring
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.status_server import StatusServer
-from trizone.cluster.telemetry import process_registry
 from trizone.router.access.credentials_file import read_credentials
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router

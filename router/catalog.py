@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from trizone.cluster.admin_client import NoLeaderError, raise_for_error
-from trizone.cluster.catalog_client import CHANGE_TIMEOUT, CatalogClient
-from trizone.cluster.splits import SPLIT_METHOD
-from trizone.cluster.topology import Partition
+from trizone.cluster.catalog.splits import SPLIT_METHOD
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.clients.admin import NoLeaderError, raise_for_error
+from trizone.cluster.clients.catalog import CHANGE_TIMEOUT, CatalogClient
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import resource_not_found, unavailable
 from trizone.dynamo.table import Table

@@ -1,4 +1,4 @@
-"""Renders `ConsumedCapacity` and `ItemCollectionMetrics` as JSON for responses."""
+"""Renders `ConsumedCapacity` and `ItemCollectionMetrics` as JSON for responses. Pure."""
 
 from __future__ import annotations
 

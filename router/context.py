@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from trizone.cluster.clock import Clock
 from trizone.cluster.objects.storage import ObjectStorage
-from trizone.cluster.random_source import RandomSource
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 
 if TYPE_CHECKING:

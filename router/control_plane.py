@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
-from trizone.cluster.throttling import policy_of
+from trizone.cluster.catalog.throttling import policy_of
 from trizone.dynamo.throttling import control_plane_throttled
 from trizone.router.context import RequestContext
 from trizone.router.gateway import Operation
-from trizone.router.limits import Limits
+from trizone.router.http.limits import Limits
 from trizone.router.plan import Plan
 
 DATA_PLANE: Final = frozenset(

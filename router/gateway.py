@@ -15,23 +15,24 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 import msgspec
 
-from trizone.cluster import request_feed
-from trizone.cluster.clock import Clock
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
-from trizone.cluster.hot_keys import PATH as HOT_KEYS_PATH
+from trizone.cluster.monitoring import request_feed
+from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
+from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.objects.storage import ObjectStorage
-from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
-from trizone.cluster.slow_log import SlowLog
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.sigv4 import Request, access_key
+from trizone.router.admin.request_records import message_of, tables_of
 from trizone.router.context import RequestContext
-from trizone.router.http_messages import (
+from trizone.router.http.messages import (
     NO_REPLY,
     HttpRequest,
     HttpResponse,
@@ -42,7 +43,6 @@ from trizone.router.http_messages import (
 )
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
 from trizone.router.request_body import decoded
-from trizone.router.request_records import message_of, tables_of
 from trizone.router.shapes.validation import OperationShape
 from trizone.router.unsupported import UnsupportedOperations
 

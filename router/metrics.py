@@ -7,7 +7,7 @@ from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, Metric
 
-from trizone.cluster.histogram import Histogram
+from trizone.cluster.monitoring.histogram import Histogram
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.catalog import table_name
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 import orjson
 
 from trizone.dynamo.errors import serialization, validation
-from trizone.router.formats.json_size import has_more_values
+from trizone.formats.json_size import has_more_values
 from trizone.router.shapes.validation import OperationShape
 
 VALUES_MAX: Final = 3_500_000

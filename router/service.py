@@ -9,41 +9,41 @@ import os
 from collections.abc import Iterable
 from functools import partial
 
-from trizone.cluster.admin_client import AdminClient
-from trizone.cluster.clock import Clock
+from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
-from trizone.cluster.https import HttpsContext
-from trizone.cluster.listener import Listener, bind
+from trizone.cluster.net.listener import Listener, bind
+from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
-from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
-from trizone.cluster.sealing import Keyring
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.https import HttpsContext
+from trizone.cluster.security.secrets import Keyring
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import Transport
 from trizone.cluster.wire import common_pb2
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.access.policy_watch import watch_policies
+from trizone.router.admin.hot_keys import HotKeyReader
+from trizone.router.admin.reachability import Reachability
+from trizone.router.admin.status_page import status_pages
+from trizone.router.apis.dynamodb import REGISTRY
+from trizone.router.apis.scaling.operations import SCALING_REGISTRY
 from trizone.router.catalog import RouterCatalog
 from trizone.router.control_plane import ControlPlaneLimit
-from trizone.router.cross_origin import ANY, CrossOrigin
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
-from trizone.router.hot_keys import HotKeyReader
-from trizone.router.http import HttpServer
-from trizone.router.http_buffers import UnsentReplies
+from trizone.router.http.buffers import UnsentReplies
+from trizone.router.http.cross_origin import ANY, CrossOrigin
+from trizone.router.http.limits import Limits
+from trizone.router.http.request_queue import RequestQueue
+from trizone.router.http.server import HttpServer
 from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
-from trizone.router.limits import Limits
 from trizone.router.metrics import RequestMetrics
-from trizone.router.operations import REGISTRY
-from trizone.router.reachability import Reachability
 from trizone.router.reads.index_wait import IndexWaitingExecutor
-from trizone.router.request_queue import RequestQueue
-from trizone.router.scaling.operations import SCALING_REGISTRY
 from trizone.router.shapes.model import scaling_targets, targets
-from trizone.router.status_page import status_pages
 from trizone.router.workers import WORKERS
 
 REFRESH_SECONDS = 1.0
@@ -171,7 +171,7 @@ class Router:
     async def start(self, *, shared: bool = True, container: bool = False) -> None:
         """Get the catalog, then listen: on this router's own address and, unless `shared` is False, on the one that all
         routers of the machine share. With `container` that one may be any address without authentication
-        (`cluster.image`). Raises ListenError, and OSError when a port is taken."""
+        (`cluster.runtime.image`). Raises ListenError, and OSError when a port is taken."""
         if self.guard is None:
             _check_loopback(self._settings.own_listen)
             if shared and not container:

@@ -24,7 +24,9 @@ class UnsupportedOperations:
         """For an operation of the API model."""
         if operation not in self._logged:
             self._logged.add(operation)
-            _log.warning("a client called %s, which Trizone does not support; see docs/compatibility.md", operation)
+            _log.warning(
+                "a client called %s, which Trizone does not support; see docs/using/compatibility.md", operation
+            )
         return operation
 
     def unknown(self, target: bytes) -> str:

@@ -10,21 +10,21 @@ from typing import Any
 
 import msgspec
 
-from trizone.cluster.access import STORAGE_NODE
-from trizone.cluster.advertise import advertised, beside
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.cpu import CpuMeter
-from trizone.cluster.executor import ThreadExecutor
 from trizone.cluster.faults.agent import FaultAgent
-from trizone.cluster.grpc_security import security_of
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.lmdb_build import require_bundled_lmdb
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.monitoring.status_server import StatusServer
+from trizone.cluster.monitoring.telemetry import process_registry
+from trizone.cluster.net.advertise import advertised, beside
+from trizone.cluster.net.grpc_security import security_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, settle_garbage
-from trizone.cluster.random_source import SystemRandom
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.cpu import CpuMeter
+from trizone.cluster.runtime.executor import ThreadExecutor
+from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.status_server import StatusServer
-from trizone.cluster.telemetry import process_registry
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.data_folder import FolderError, take_folder
 from trizone.storagenode.faults import NodeFaults

@@ -8,11 +8,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.admin_client import AdminClient, Updates
-from trizone.cluster.clock import Clock
+from trizone.cluster.clients.admin import AdminClient, Updates
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import Stream, Transport, TransportError
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.storagenode.reports import NodeState, ReportDelta
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from google.protobuf.message import DecodeError
 
-from trizone.cluster import convert
-from trizone.cluster.disk import Disk
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import CatalogTable, Partition, Topology
 from trizone.cluster.features import check_level
-from trizone.cluster.files import read_file, replace_file
-from trizone.cluster.topology import CatalogTable, Partition, Topology
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.checksum import crc32
 

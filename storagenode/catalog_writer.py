@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.disk import FULL_ERRORS, Disk
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.disk import FULL_ERRORS, Disk
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.catalog_copy import CatalogEncoder, save_catalog
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trizone.cluster.topology import PartitionState
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.node import StorageNode
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from trizone.cluster import convert
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.net.transport import Stream
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.topology import Topology
-from trizone.cluster.transport import Stream
 from trizone.cluster.wire import node_pb2, storage_pb2
 from trizone.storagenode.reports import Reports
 from trizone.storagenode.requests import RouterConnection

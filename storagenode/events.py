@@ -6,7 +6,7 @@ from functools import partial
 
 from trizone.replication.messages import Message
 from trizone.storagenode.admin_session import AdminSession
-from trizone.storagenode.followers.reader_loop import ReaderLoop
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.replica_reports import ReplicaReports
 from trizone.storagenode.replicas.applier import Applier

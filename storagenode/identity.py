@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from trizone.cluster.disk import Disk
-from trizone.cluster.files import read_file, replace_file
 from trizone.cluster.ids import random_id
-from trizone.cluster.random_source import RandomSource
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.files import read_file, replace_file
+from trizone.cluster.runtime.random_source import RandomSource
 
 FILE_NAME = "identity.json"
 _BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found")

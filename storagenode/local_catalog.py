@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
 
 
 class LocalCatalog:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from trizone.storagenode.followers.propagation import IndexLag
+from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
 

@@ -15,30 +15,30 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from trizone.cluster.admin_client import AdminClient
-from trizone.cluster.clock import Clock
-from trizone.cluster.cpu import CpuUse
-from trizone.cluster.disk import Disk
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.features import Feature
-from trizone.cluster.pace import LoadDetector, Pace
-from trizone.cluster.random_source import RandomSource
+from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.cpu import CpuUse
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.pace import LoadDetector, Pace
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.topology import NodePlace, Topology
-from trizone.cluster.transport import Handlers, Server, Transport
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.reporter import UsageReporter
 from trizone.storagenode.catalog_copy import load_catalog
-from trizone.storagenode.catalog_follower import CatalogFollower
+from trizone.storagenode.catalog_updates import CatalogFollower
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
-from trizone.storagenode.followers.archive_feed import ArchiveFeeds
-from trizone.storagenode.followers.followers import Followers
+from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
+from trizone.storagenode.feeds.feeds import Followers
 from trizone.storagenode.identity import start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -57,6 +57,7 @@ from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.serving.dispatch import Dispatcher
@@ -64,14 +65,12 @@ from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import SnapshotFolder
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.space.pressure import Pressure
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.live_copy import LiveCopies
@@ -83,8 +82,9 @@ from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.stale_reads import StaleReads
-from trizone.storagenode.storage import marks
+from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
@@ -210,9 +210,9 @@ class StorageNode:
         self.tasks.cancel()
 
     async def _become_steady(self) -> None:
-        await asyncio.sleep(marks.STEADY_SECONDS)
+        await asyncio.sleep(stop_files.STEADY_SECONDS)
         with suppress(OSError):  # at worst the next start distrusts the stores and rebuilds them
-            await self._seams.executor.run(partial(marks.mark_steady, self._seams.disk, self.settings.data))
+            await self._seams.executor.run(partial(stop_files.mark_steady, self._seams.disk, self.settings.data))
 
     def stop(self) -> None:
         """Hand over leadership, then end `run` cleanly."""
@@ -231,7 +231,7 @@ class StorageNode:
         self.registry.sync()
         self.abandon()
         try:
-            self.space.write_metadata(partial(marks.mark_clean, self._seams.disk, self.settings.data))
+            self.space.write_metadata(partial(stop_files.mark_clean, self._seams.disk, self.settings.data))
         except OSError as error:
             if not is_out_of_space(error):
                 raise

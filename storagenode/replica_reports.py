@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.convert import split_to_wire
-from trizone.cluster.jobs import index_job_id
+from trizone.cluster.catalog.convert import split_to_wire
+from trizone.cluster.catalog.jobs import index_job_id
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.lease import NEVER
-from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state.change_readers import INDEX
+from trizone.storagenode.state.changes.readers import INDEX
 
 SCAN_ALWAYS_MAX = 128
 """With at most this many replicas, every report scans all of them."""

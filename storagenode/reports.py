@@ -6,12 +6,12 @@ import os
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.convert import node_to_wire
-from trizone.cluster.cpu import CpuUse
-from trizone.cluster.topology import NodePlace, PartitionState, Topology
+from trizone.cluster.catalog.convert import node_to_wire
+from trizone.cluster.catalog.topology import NodePlace, PartitionState, Topology
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.wire import common_pb2, node_pb2
-from trizone.storagenode.followers.propagation import Propagation
+from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.replica_reports import ReplicaReports

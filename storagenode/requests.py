@@ -9,16 +9,16 @@ from functools import partial
 
 from google.protobuf.message import Message
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.protobuf import before_bytes, number_field, varint
-from trizone.cluster.sender import Sender
-from trizone.cluster.slow_log import SlowLog
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import Stream
+from trizone.cluster.monitoring.slow_log import SlowLog
+from trizone.cluster.net.protobuf import before_bytes, number_field, varint
+from trizone.cluster.net.sender import Sender
+from trizone.cluster.net.transport import Stream
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.serving.backlog import Backlog
 from trizone.storagenode.serving.load import ServingLoad
-from trizone.storagenode.state.decisions import Result
+from trizone.storagenode.state.writes.decisions import Result
 
 BATCH_BYTES = 1 << 20
 """A message to a router is cut at about this size, far below what the network carries."""

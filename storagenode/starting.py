@@ -9,17 +9,17 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from trizone.cluster.disk import Disk
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.storage import marks
+from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
-from trizone.storagenode.storage.marks import LastStop
+from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Stores
 
 FULL_PAUSE_SECONDS: Final = 1.0
@@ -36,12 +36,12 @@ def open_log(
     if identity.incarnation > 1 and stores.existing() and not has_log(disk, f"{data}/log"):
         # A fresh log would forget the votes of replicas that are still members.
         raise LogBroken(f"the node holds replicas, but its log is lost: {LogCorrupt.REMEDY}")
-    stop = marks.last_stop(disk, data)
+    stop = stop_files.last_stop(disk, data)
     if stop is LastStop.KEEPS_CRASHING:
         _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
     stores.clear_staged()
-    marks.discard_untrusted(stop, stores)
-    marks.forget_clean(disk, data)
+    stop_files.discard_untrusted(stop, stores)
+    stop_files.forget_clean(disk, data)
     log, recovered = NodeLog.open(
         disk,
         f"{data}/log",
@@ -49,8 +49,8 @@ def open_log(
         segment_bytes=settings.log_segment_bytes,
     )
     try:
-        marks.mark_running(disk, data)
-        marks.count_start(disk, data, stop)
+        stop_files.mark_running(disk, data)
+        stop_files.count_start(disk, data, stop)
     except BaseException:
         log.close()
         raise
@@ -80,7 +80,7 @@ async def when_there_is_room(
                     f"the disk of {folder} fails ({error}): replace it, or start again once it works"
                 ) from error
             with suppress(OSError):
-                marks.mark_steady(disk, folder)  # three attempts would count as crashes, and discard every store
+                stop_files.mark_steady(disk, folder)  # three attempts would count as crashes, and discard every store
                 space.measure(log_is_short=True)
                 space.empty_trash(short=True)
             raise StoreFull(str(error)) from error

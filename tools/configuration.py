@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes docs/configuration.md from the settings classes: each setting's default, range and docstring.
+"""Writes docs/running/configuration.md from the settings classes: each setting's default, range and docstring.
 
 tools/configuration.py [FILE]      FILE: another output path
 """
@@ -20,7 +20,7 @@ from msgspec import inspect  # noqa: E402
 
 from trizone.cluster import settings as module  # noqa: E402
 
-TARGET = ROOT / "docs" / "configuration.md"
+TARGET = ROOT / "docs/running/configuration.md"
 SERVICES = {
     "StorageNodeSettings": "storagenode",
     "RouterSettings": "router",
@@ -81,7 +81,7 @@ trizone storagenode --config cluster.toml --config node.toml
 - Addresses are `host:port`; port 0 picks a free one. Durations are in seconds, sizes in bytes.
 - A changed setting needs a restart. Only certificate files are reloaded.
 
-`make generated` writes this page from `cluster/settings.py`, using `tools/configuration.py`.
+`make generated` writes this page from `trizone/cluster/settings.py`, using `tools/configuration.py`.
 """
 
 
@@ -123,7 +123,7 @@ def _section(kind: type[msgspec.Struct], names: list[str], texts: dict[str, str]
     lines = ["| setting | default | range | meaning |", "| --- | --- | --- | --- |"]
     for name in names:
         if not texts.get(name):
-            raise SystemExit(f"{kind.__name__}.{name} has no text below it in cluster/settings.py.")
+            raise SystemExit(f"{kind.__name__}.{name} has no text below it in trizone/cluster/settings.py.")
         text = texts[name].replace("|", "\\|")
         field = fields[name]
         allowed = RANGES.get(name) or _range(inspect.type_info(field.type))

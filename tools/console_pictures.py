@@ -12,14 +12,14 @@ from pathlib import Path
 
 from playwright.sync_api import Page
 
-from bench.browser import chromium, running_console, visit
-from bench.server import started_cluster
-from trizone.api_client import ApiClient
+from bench.harness.browser import chromium, running_console, visit
+from bench.harness.server import started_cluster
+from trizone.cli.table_files.schema import Schema, create_table
+from trizone.client.api_client import ApiClient
+from trizone.client.target import parse_endpoint
 from trizone.console.model import forms
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
-from trizone.table_files.schema import Schema, create_table
-from trizone.target import parse_endpoint
 
 IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280"}
 

@@ -10,23 +10,23 @@ import sys
 from collections.abc import Sequence
 from importlib.metadata import PackageNotFoundError, version
 
-from trizone.arguments import Parser
-from trizone.cluster_backups.commands import add_archive_commands
-from trizone.cluster_commands import add_commands
+from trizone.cli.cluster import add_commands
+from trizone.cli.cluster_backups.commands import add_archive_commands
+from trizone.cli.fault import add_fault_commands
+from trizone.cli.node import add_node_commands
+from trizone.cli.partition import add_partition_commands
+from trizone.cli.regions import add_region_commands
+from trizone.cli.requests import add_request_commands
+from trizone.cli.scenario import add_scenario_commands
+from trizone.cli.status import add_status_commands
+from trizone.cli.table import add_table_commands
+from trizone.cli.throttling import add_throttling_command
+from trizone.cli.up import add_up_commands
+from trizone.cli.user import add_user_commands
 from trizone.console.commands import add_console_command
 from trizone.errors import CommandError
-from trizone.fault_commands import add_fault_commands
-from trizone.node_commands import add_node_commands
-from trizone.parent import die_with_parent
-from trizone.partition_commands import add_partition_commands
-from trizone.region_commands import add_region_commands
-from trizone.request_commands import add_request_commands
-from trizone.scenario_commands import add_scenario_commands
-from trizone.status_commands import add_status_commands
-from trizone.table_commands import add_table_commands
-from trizone.throttle_commands import add_throttling_command
-from trizone.up_commands import add_up_commands
-from trizone.user_commands import add_user_commands
+from trizone.launcher.parent import die_with_parent
+from trizone.local.arguments import Parser
 
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 

@@ -1,4 +1,4 @@
-"""The client that injects faults, into a `trizone.Cluster` or a running cluster. See docs/faults.md."""
+"""The client that injects faults, into a `trizone.Cluster` or a running cluster. See docs/using/faults.md."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from typing import Any, Literal, Self, TypedDict, Unpack
 
 import msgspec
 
-from trizone import endpoint_client
+from trizone.client import endpoint_client
+from trizone.client.target import parse_endpoint
 from trizone.cluster.faults.model import PATH, Fault, FaultError, FaultStatus, fault_from
 from trizone.errors import CommandError
-from trizone.target import parse_endpoint
 
 __all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
 

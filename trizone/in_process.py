@@ -19,7 +19,7 @@ import msgspec
 import uvloop
 
 from trizone.cluster.configuration import problem_text
-from trizone.cluster.memory_transport import MemoryNetwork
+from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.settings import (
     AutoAdminSettings,
     RouterSettings,
@@ -27,11 +27,11 @@ from trizone.cluster.settings import (
     StorageNodeSettings,
     check_settings,
 )
-from trizone.composition import zones_of
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.faults import Faults
-from trizone.services import Services
-from trizone.temporary import temporary_folder
+from trizone.launcher.composition import zones_of
+from trizone.launcher.services import Services
+from trizone.local.temporary import temporary_folder
 
 START_S = 10.0
 STOP_S = 10.0
@@ -70,7 +70,7 @@ class Cluster:
 
     Also an asynchronous context manager. Start one per test run rather than one per test, and give tables random names.
     With `credentials`, an access key and its secret, requests must be signed with them; otherwise signatures are not
-    checked. `settings` accepts those of docs/configuration.md that a client can observe: `ROUTER_SETTINGS`,
+    checked. `settings` accepts those of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
     `NODE_SETTINGS` and `ADMIN_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
     """
 
@@ -128,7 +128,7 @@ class Cluster:
 
     @property
     def faults(self) -> Faults:
-        """Injects faults. See docs/faults.md."""
+        """Injects faults. See docs/using/faults.md."""
         return self.faults_in(self.region)
 
     def faults_in(self, region: str) -> Faults:

@@ -1,4 +1,4 @@
-"""The pytest plugin: fixtures for clusters inside the test process. See docs/your-tests.md.
+"""The pytest plugin: fixtures for clusters inside the test process. See docs/using/your-tests.md.
 
 def test_orders(trizone):
     dynamodb = boto3.resource("dynamodb", endpoint_url=trizone, region_name="us-east-1", ...)

@@ -8,13 +8,13 @@ from contextlib import suppress
 import msgspec
 
 from trizone.autoadmin.adoption import Adoption
-from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control
-from trizone.autoadmin.member import LeadershipLost, NotLeader
-from trizone.autoadmin.record_changes import with_records
+from trizone.cluster.catalog.throttling import POLICIES, POLICY_ID, policy_of
 from trizone.cluster.features import Feature
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.throttling import POLICIES, POLICY_ID, policy_of
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 
 

@@ -10,10 +10,10 @@ from trizone.autoadmin.admission.budgets import Budgets
 from trizone.autoadmin.admission.consumption import Consumption, Rates
 from trizone.autoadmin.admission.loads import Loads
 from trizone.autoadmin.executor import Control
-from trizone.cluster.clock import Clock
-from trizone.cluster.hot_keys import CAPACITY_STEP_SECONDS
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.load import Weights
-from trizone.cluster.topology import Partition
+from trizone.cluster.monitoring.hot_keys import CAPACITY_STEP_SECONDS
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import admission_pb2
 
 EXPIRE_SECONDS: Final = 10.0

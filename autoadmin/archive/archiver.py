@@ -16,17 +16,17 @@ from trizone.autoadmin.archive.forks import inherit_cluster_backups, with_fork
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.pins import PINS
 from trizone.autoadmin.archive.table_archiver import TableArchiver
-from trizone.autoadmin.member import LeadershipLost, NotLeader
+from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import COPY_AGAIN_S, RETIRED_CATALOGS, CatalogCopy, copy_of, latest_keys
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, ReadingJob, new_root_name
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
-from trizone.cluster.random_source import RandomSource
-from trizone.cluster.tasks import Tasks, stop
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import Tasks, stop
 
 TICK_S: Final = 1.0
 IDLE_CHECK_S: Final = 10.0

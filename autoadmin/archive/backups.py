@@ -14,7 +14,7 @@ from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs, with_changed_backups
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
-from trizone.autoadmin.record_changes import with_records
+from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive import names
 from trizone.cluster.archive.check import DAMAGED, TableCheck

@@ -23,9 +23,9 @@ from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import CHANGES, ChangeRow
 from trizone.cluster.archive.manifest import FOREVER, Cursor, TableManifest
 from trizone.cluster.archive.records import ArchivedPeriod
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import Partition, PartitionState
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.topology import Partition, PartitionState
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable

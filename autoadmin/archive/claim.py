@@ -18,18 +18,18 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.archive.needs import needs_of
 from trizone.autoadmin.archive.pins import Pins
-from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control
-from trizone.autoadmin.member import NotLeader
-from trizone.autoadmin.record_changes import with_records
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.folder import FORK, names_in
 from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
-from trizone.cluster.clock import Clock
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, StoreUnavailableError
-from trizone.cluster.random_source import RandomSource
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
 
 CLAIMS_KEPT = 64
 CHECKED_S: Final = 1.0

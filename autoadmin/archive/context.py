@@ -9,9 +9,9 @@ from typing import Final
 
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.executor import Control
-from trizone.cluster.clock import Clock
-from trizone.cluster.pace import Pace
 from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import AutoAdminSettings
 
 TABLES_AT_ONCE: Final = 8

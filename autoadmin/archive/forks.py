@@ -7,8 +7,8 @@ import contextlib
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import FolderClaim
-from trizone.autoadmin.catalog import Catalog, CatalogChange
-from trizone.autoadmin.record_changes import with_records
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import (
     CATALOGS,
@@ -22,8 +22,8 @@ from trizone.cluster.archive.folder import LISTINGS_MAX, TableFolder, decode_man
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.names import Retired
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, Fork, new_root_name
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.objects.store import NoSuchKeyError, StoreUnavailableError
-from trizone.cluster.topology import Topology
 
 
 def with_fork(catalog: Catalog, parent: str, reason: str, now: float, random: bytes) -> CatalogChange | None:

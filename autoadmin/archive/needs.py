@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange, next_change
-from trizone.autoadmin.record_changes import with_records
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.manifest import FOREVER, Period, TableManifest
 from trizone.cluster.archive.names import backup_name
@@ -26,9 +26,9 @@ from trizone.cluster.archive.records import (
     backup_id,
     recorded_table,
 )
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS
-from trizone.cluster.topology import CatalogTable, Topology
 from trizone.dynamo.table import Table
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, unavailable

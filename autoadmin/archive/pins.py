@@ -10,8 +10,8 @@ from typing import Final
 
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.records import ArchiveRoot
-from trizone.cluster.clock import Clock
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError, StoreUnavailableError
+from trizone.cluster.runtime.clock import Clock
 
 PINS: Final = "pins/"
 LASTS_MIN_S: Final = 60.0

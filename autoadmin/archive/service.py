@@ -12,22 +12,22 @@ from trizone.autoadmin.archive.archiver import Archiver
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Cut, Needs, needs_of, with_archive_readers, without_expired_backups
 from trizone.autoadmin.archive.table_archiver import TableArchiver
-from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control, Make
-from trizone.autoadmin.member import NotLeader
-from trizone.cluster.admin_client import AdminClient
-from trizone.cluster.archive.client import PROBE_AGAIN_S, PROBES, ArchiveClient
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.archive import PROBE_AGAIN_S, PROBES, ArchiveClient
 from trizone.cluster.features import Feature
+from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError
-from trizone.cluster.random_source import RandomSource
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.topology import Topology
-from trizone.cluster.transport import Transport
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError, internal, resource_in_use, unavailable
 from trizone.dynamo.table import Table

@@ -19,7 +19,7 @@ from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.autoadmin.member import LeadershipLost, NotLeader
+from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
 from trizone.cluster.archive.records import Backup
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from trizone.autoadmin.actions import AddReplica
+from trizone.autoadmin.catalog.actions import AddReplica
 from trizone.autoadmin.plans.members import URGENCY, Budget
 from trizone.autoadmin.plans.situation import Situation
-from trizone.cluster.topology import MembershipChange, Partition
+from trizone.cluster.catalog.topology import MembershipChange, Partition
 
 TOLERATED = 0.2
 """Tolerated imbalance, as a fraction of the larger load. A difference of one is always tolerated."""

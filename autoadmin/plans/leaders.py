@@ -14,10 +14,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from trizone.autoadmin.actions import PreferLeader
+from trizone.autoadmin.catalog.actions import PreferLeader
 from trizone.autoadmin.plans.balance import differs
 from trizone.autoadmin.plans.situation import Situation
-from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace
 
 MOVES_AT_ONCE = 16
 """Maximum number of concurrent leader moves in the cluster."""

@@ -13,10 +13,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from trizone.autoadmin.actions import AddReplica, ChangeLeaving, Step
+from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving, Step
 from trizone.autoadmin.plans.situation import VOTERS, Situation, choose, has_vacated, kept_nodes, left
-from trizone.autoadmin.view import LeaderSeen
-from trizone.cluster.topology import MembershipChange, Partition, ReplicaPlace
+from trizone.autoadmin.plans.view import LeaderSeen
+from trizone.cluster.catalog.topology import MembershipChange, Partition, ReplicaPlace
 
 STAND_INS_PER_REBUILD = 4
 """Concurrent log replicas allowed per concurrent full rebuild. They copy only the log's tail."""

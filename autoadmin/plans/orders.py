@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trizone.autoadmin.actions import AdoptMembers, ReleaseReplicas, Step, TakeVersion
+from trizone.autoadmin.catalog.actions import AdoptMembers, ReleaseReplicas, Step, TakeVersion
 from trizone.autoadmin.plans.situation import VOTERS, Situation, has_vacated
-from trizone.autoadmin.view import LeaderSeen, View
-from trizone.cluster.topology import Partition, PartitionState, Topology
+from trizone.autoadmin.plans.view import LeaderSeen, View
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 
 
 def plan_orders(situation: Situation, seen: View) -> Iterator[Step]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from trizone.autoadmin.plans.situation import VOTERS
-from trizone.autoadmin.view import View
-from trizone.cluster.topology import Topology
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError, unavailable
 
 

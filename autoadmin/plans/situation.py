@@ -8,9 +8,16 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Literal, TypeAlias
 
-from trizone.autoadmin.health import Health, health
-from trizone.autoadmin.view import LeaderSeen, View
-from trizone.cluster.topology import MembershipChange, NodePlace, Partition, PartitionState, ReplicaPlace, Topology
+from trizone.autoadmin.plans.health import Health, health
+from trizone.autoadmin.plans.view import LeaderSeen, View
+from trizone.cluster.catalog.topology import (
+    MembershipChange,
+    NodePlace,
+    Partition,
+    PartitionState,
+    ReplicaPlace,
+    Topology,
+)
 
 VOTERS = 3
 

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange, next_change
-from trizone.autoadmin.record_changes import with_records
-from trizone.autoadmin.view import View
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.splits import SPLIT_JOB, SplitCause, SplitDetail, shown_name
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS, Job
 from trizone.cluster.key_range import SPLIT_IDS, Split
-from trizone.cluster.splits import SPLIT_JOB, SplitCause, SplitDetail, shown_name
-from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import resource_in_use, validation
 from trizone.dynamo.keys import HASH_SIZE

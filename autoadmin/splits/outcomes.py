@@ -11,13 +11,13 @@ from dataclasses import replace
 
 import msgspec
 
-from trizone.autoadmin.catalog import Catalog, CatalogChange, as_dropped, next_change
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, as_dropped, next_change
+from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.plans.situation import Situation
-from trizone.autoadmin.record_changes import with_records
-from trizone.autoadmin.view import View
-from trizone.cluster.jobs import JOBS, Job, PartProgress
-from trizone.cluster.splits import SPLIT_JOB, SUMMARIES, SUMMARY_ID, SplitDetail, split_summary
-from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace, Topology
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.jobs import JOBS, Job, PartProgress
+from trizone.cluster.catalog.splits import SPLIT_JOB, SUMMARIES, SUMMARY_ID, SplitDetail, split_summary
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.cluster.wire import node_pb2
 
 CPU_CLASSES = 4

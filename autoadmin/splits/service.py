@@ -9,19 +9,19 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from trizone.autoadmin.admission.service import Admission
-from trizone.autoadmin.catalog import Catalog, CatalogChange
+from trizone.autoadmin.calls.records import RecordCalls
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.executor import Control, Make
-from trizone.autoadmin.record_calls import RecordCalls
-from trizone.autoadmin.record_changes import with_records
 from trizone.autoadmin.splits.orders import with_requested_split, with_split_orders
 from trizone.autoadmin.splits.outcomes import with_seals, with_split_progress, without_retired_parents
 from trizone.autoadmin.splits.triggers import SplitTriggers
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.splits import SUMMARIES, SUMMARY_ID, split_summary
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.splits import SUMMARIES, SUMMARY_ID, split_summary
-from trizone.cluster.topology import PartitionState
 from trizone.cluster.wire import admin_pb2, node_pb2
 
 BLOCKED_S = 60.0

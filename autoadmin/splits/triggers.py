@@ -10,11 +10,11 @@ from trizone.autoadmin.admission.loads import Loads
 from trizone.autoadmin.plans.situation import Situation
 from trizone.autoadmin.splits.heat import heat_cut, why_no_cut
 from trizone.autoadmin.splits.orders import WantedSplit, hash_width
+from trizone.cluster.catalog.splits import SplitCause, partitions_missing
+from trizone.cluster.catalog.throttling import is_throttled, policy_of
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.load import Load
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.splits import SplitCause, partitions_missing
-from trizone.cluster.throttling import is_throttled, policy_of
-from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.dynamo.keys import HASH_SIZE
 
 HOT_UTILIZATION = 0.6

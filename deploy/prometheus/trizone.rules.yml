@@ -1,5 +1,5 @@
 # Alerts that should wake an operator (severity: page) or can wait until morning (severity: ticket). Each has a section in
-# docs/troubleshooting.md and cases in tests/. The scrape jobs must be named router, storagenode, autoadmin and replicator.
+# docs/using/troubleshooting.md and cases in tests/. The scrape jobs must be named router, storagenode, autoadmin and replicator.
 #
 # One Prometheus may watch several regions, so aggregates are taken by region. The series of a stopped process disappear,
 # so every rule about an outage must also work when one side of it is empty.
@@ -46,7 +46,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.region }} have no leader that serves"
-          runbook_url: docs/troubleshooting.md#trizonepartitionwithoutleader
+          runbook_url: docs/using/troubleshooting.md#trizonepartitionwithoutleader
       - alert: TrizoneNoRouter
         expr: >-
           last_over_time(region:trizone_routers:count[1d]) unless region:trizone_routers:count
@@ -55,7 +55,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "No router answers{{ with $labels.region }} in {{ . }}{{ end }}: clients cannot connect"
-          runbook_url: docs/troubleshooting.md#trizonenorouter
+          runbook_url: docs/using/troubleshooting.md#trizonenorouter
       - alert: TrizoneErrorBudgetBurnsFast
         expr: >-
           region:trizone_errors:rate5m / region:trizone_requests:rate5m > 14.4 * 0.0001
@@ -64,7 +64,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Two per cent of a month's errors (99.99 % availability) happened within an hour"
-          runbook_url: docs/troubleshooting.md#trizoneerrorbudgetburnsfast
+          runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsfast
       - alert: TrizoneErrorBudgetBurnsSlowly
         expr: >-
           sum_over_time(region:trizone_errors:rate5m[30m]) / sum_over_time(region:trizone_requests:rate5m[30m]) > 6 * 0.0001
@@ -73,7 +73,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Five per cent of a month's errors (99.99 % availability) happened within six hours"
-          runbook_url: docs/troubleshooting.md#trizoneerrorbudgetburnsslowly
+          runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsslowly
       - alert: TrizoneRequestsSlow
         expr: >-
           histogram_quantile(0.99, sum by (region, le) (
@@ -82,7 +82,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "One request in a hundred takes longer than {{ $value | humanizeDuration }}"
-          runbook_url: docs/troubleshooting.md#trizonerequestsslow
+          runbook_url: docs/using/troubleshooting.md#trizonerequestsslow
       # DNS discovery drops a stopped router together with its `up`. That counts unless another router replaced it.
       - alert: TrizoneOverloaded
         expr: sum by (instance) (rate(trizone_router_overload_refusals_total[2m])) > 0
@@ -90,7 +90,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Router {{ $labels.instance }} refuses requests for overload"
-          runbook_url: docs/troubleshooting.md#trizoneoverloaded
+          runbook_url: docs/using/troubleshooting.md#trizoneoverloaded
       - alert: TrizoneRouterDown
         expr: >-
           up{job="router"} == 0
@@ -100,7 +100,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Router {{ $labels.instance }} does not answer"
-          runbook_url: docs/troubleshooting.md#trizonerouterdown
+          runbook_url: docs/using/troubleshooting.md#trizonerouterdown
       - alert: TrizoneSignaturesRefused
         expr: >-
           sum by (region, error) (
@@ -109,7 +109,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value | humanize }} requests a second are refused with {{ $labels.error }}"
-          runbook_url: docs/troubleshooting.md#trizonesignaturesrefused
+          runbook_url: docs/using/troubleshooting.md#trizonesignaturesrefused
 
   - name: trizone-replicas
     rules:
@@ -124,7 +124,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} storage nodes of {{ $labels.region }} do not report: one more in another zone may stop partitions"
-          runbook_url: docs/troubleshooting.md#trizonenodemissing
+          runbook_url: docs/using/troubleshooting.md#trizonenodemissing
       - alert: TrizoneReplicaMissing
         expr: >-
           (3 * region:trizone_partitions:last1d
@@ -134,7 +134,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.region }} are nowhere"
-          runbook_url: docs/troubleshooting.md#trizonereplicamissing
+          runbook_url: docs/using/troubleshooting.md#trizonereplicamissing
       - alert: TrizonePartitionDegraded
         expr: >-
           max by (region) (trizone_autoadmin_partitions_degraded
@@ -143,7 +143,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} partitions want a replica on a live node"
-          runbook_url: docs/troubleshooting.md#trizonepartitiondegraded
+          runbook_url: docs/using/troubleshooting.md#trizonepartitiondegraded
       - alert: TrizoneZoneShared
         expr: >-
           max by (region) (trizone_autoadmin_partitions_sharing_zone
@@ -152,14 +152,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} partitions have two replicas in one zone, as another zone has no node left"
-          runbook_url: docs/troubleshooting.md#trizonezoneshared
+          runbook_url: docs/using/troubleshooting.md#trizonezoneshared
       - alert: TrizoneRebuildTakesLong
         expr: trizone_storagenode_replicas_without_state > 0
         for: 30m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} wait for a snapshot"
-          runbook_url: docs/troubleshooting.md#trizonerebuildtakeslong
+          runbook_url: docs/using/troubleshooting.md#trizonerebuildtakeslong
       - alert: TrizoneReplicationLag
         expr: >-
           max by (region, table, index, partition)
@@ -170,14 +170,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Partition {{ $labels.partition }} of {{ $labels.table }} lacks {{ $value }} entries on {{ $labels.instance }}"
-          runbook_url: docs/troubleshooting.md#trizonereplicationlag
+          runbook_url: docs/using/troubleshooting.md#trizonereplicationlag
       - alert: TrizoneApplyLag
         expr: trizone_storagenode_apply_lag_positions > 10000
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has not applied {{ $value }} entries of its log"
-          runbook_url: docs/troubleshooting.md#trizoneapplylag
+          runbook_url: docs/using/troubleshooting.md#trizoneapplylag
       # Restarts move leaders on purpose. `for` is longer than the window, so a single burst never fires.
       - alert: TrizoneLeadersMove
         expr: >-
@@ -189,19 +189,19 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Leaders changed {{ $value | humanize }} times in ten minutes"
-          runbook_url: docs/troubleshooting.md#trizoneleadersmove
+          runbook_url: docs/using/troubleshooting.md#trizoneleadersmove
       - alert: TrizoneScrubMismatch
         expr: increase(trizone_storagenode_scrub_mismatches_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: "The scrub on {{ $labels.instance }} found rows that are not what was written ({{ $labels.kind }})"
-          runbook_url: docs/troubleshooting.md#trizonescrubmismatch
+          runbook_url: docs/using/troubleshooting.md#trizonescrubmismatch
       - alert: TrizoneReplicaBeyondRepair
         expr: trizone_storagenode_replicas_beyond_repair > 0
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged, and no other one is whole"
-          runbook_url: docs/troubleshooting.md#trizonereplicabeyondrepair
+          runbook_url: docs/using/troubleshooting.md#trizonereplicabeyondrepair
       - alert: TrizoneIndexLag
         expr: >-
           max by (region, table, index)
@@ -210,7 +210,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Index {{ $labels.index }} of {{ $labels.table }} is {{ $value | humanizeDuration }} behind"
-          runbook_url: docs/troubleshooting.md#trizoneindexlag
+          runbook_url: docs/using/troubleshooting.md#trizoneindexlag
 
   - name: trizone-nodes
     rules:
@@ -225,41 +225,41 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
-          runbook_url: docs/troubleshooting.md#trizonedisknearlyfull
+          runbook_url: docs/using/troubleshooting.md#trizonedisknearlyfull
       - alert: TrizoneWritesRefused
         expr: trizone_storagenode_disk_short_of_space == 1
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} refuses writes that grow the data: its disk, or its log, is full"
-          runbook_url: docs/troubleshooting.md#trizonewritesrefused
+          runbook_url: docs/using/troubleshooting.md#trizonewritesrefused
       - alert: TrizoneLogDoesNotShrink
         expr: trizone_storagenode_log_size_bytes / trizone_storagenode_log_size_bytes_max > 0.75
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: "The log of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its bound"
-          runbook_url: docs/troubleshooting.md#trizonelogdoesnotshrink
+          runbook_url: docs/using/troubleshooting.md#trizonelogdoesnotshrink
       - alert: TrizoneFlushSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(trizone_storagenode_flush_seconds_bucket[5m]))) > 0.25
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync a batch of the log"
-          runbook_url: docs/troubleshooting.md#trizoneflushslow
+          runbook_url: docs/using/troubleshooting.md#trizoneflushslow
       - alert: TrizoneLoopDelayed
         expr: max_over_time(trizone_loop_delay_seconds_max[5m]) > 0.5
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} is too busy: its event loop was {{ $value | humanizeDuration }} late"
-          runbook_url: docs/troubleshooting.md#trizoneloopdelayed
+          runbook_url: docs/using/troubleshooting.md#trizoneloopdelayed
       - alert: TrizoneProcessRestarts
         expr: changes(process_start_time_seconds{job=~"router|storagenode|autoadmin|replicator"}[15m]) > 2
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} was started {{ $value }} times in 15 minutes"
-          runbook_url: docs/troubleshooting.md#trizoneprocessrestarts
+          runbook_url: docs/using/troubleshooting.md#trizoneprocessrestarts
 
   - name: trizone-control
     rules:
@@ -272,7 +272,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-          runbook_url: docs/troubleshooting.md#trizoneautoadminwithoutleader
+          runbook_url: docs/using/troubleshooting.md#trizoneautoadminwithoutleader
       # Compares with the version of a minute ago, because scrapes differ in time and repairs change the catalog often.
       - alert: TrizoneCatalogBehind
         expr: >-
@@ -284,7 +284,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not follow changes of tables and placement"
-          runbook_url: docs/troubleshooting.md#trizonecatalogbehind
+          runbook_url: docs/using/troubleshooting.md#trizonecatalogbehind
       - alert: TrizoneArchiveLag
         expr: >-
           max by (region) (trizone_autoadmin_archive_lag_seconds
@@ -293,7 +293,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The archive is {{ $value | humanizeDuration }} behind"
-          runbook_url: docs/troubleshooting.md#trizonearchivelag
+          runbook_url: docs/using/troubleshooting.md#trizonearchivelag
       - alert: TrizoneArchiveDamaged
         expr: >-
           max by (region) (trizone_autoadmin_archive_damaged_objects
@@ -302,14 +302,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} objects in the archive are damaged"
-          runbook_url: docs/troubleshooting.md#trizonearchivedamaged
+          runbook_url: docs/using/troubleshooting.md#trizonearchivedamaged
       - alert: TrizoneArchiveFailing
         expr: trizone_autoadmin_archive_problems > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
-          runbook_url: docs/troubleshooting.md#trizonearchivefailing
+          runbook_url: docs/using/troubleshooting.md#trizonearchivefailing
 
   - name: trizone-regions
     rules:
@@ -319,7 +319,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.receiving_region }} is {{ $value | humanizeDuration }} behind in {{ $labels.table }}"
-          runbook_url: docs/troubleshooting.md#trizoneregionlag
+          runbook_url: docs/using/troubleshooting.md#trizoneregionlag
       # A page, because a lost region may have taken its own Prometheus with it.
       - alert: TrizoneRegionUnreachable
         expr: max by (receiving_region) (trizone_region_unreachable) > 0
@@ -327,11 +327,11 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The replicators of {{ $labels.receiving_region }} do not answer"
-          runbook_url: docs/troubleshooting.md#trizoneregionunreachable
+          runbook_url: docs/using/troubleshooting.md#trizoneregionunreachable
       - alert: TrizoneRegionClockAhead
         expr: max by (table, receiving_region) (trizone_region_parked) > 0
         for: 2m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.receiving_region }} takes no changes of {{ $labels.table }}: clocks differ by more than a minute"
-          runbook_url: docs/troubleshooting.md#trizoneregionclockahead
+          runbook_url: docs/using/troubleshooting.md#trizoneregionclockahead

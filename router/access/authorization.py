@@ -1,8 +1,8 @@
 """Authorizes requests against identity and resource policies.
 
-A request needs one or more permissions (router/asks.py), each an action on a resource. Each is evaluated against the
-user's and the table's policies, as IAM does within one account: any Deny denies, otherwise any Allow allows, and the
-default is deny. Condition keys are computed only if an applicable policy has conditions.
+A request needs one or more permissions (router/access/permissions.py), each an action on a resource. Each is evaluated
+against the user's and the table's policies, as IAM does within one account: any Deny denies, otherwise any Allow
+allows, and the default is deny. Condition keys are computed only if an applicable policy has conditions.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.policy import Statement, Verdict, condition_keys, policy_of, verdict
 from trizone.dynamo.policy_conditions import Context
 from trizone.router.access.credentials import Account
-from trizone.router.asks import AccessRequest, asks_of
+from trizone.router.access.permissions import AccessRequest, asks_of
 from trizone.router.tables.attachments import attachments_of, stream_label
 
 RESOURCE_STATEMENTS_MAX = 4_096

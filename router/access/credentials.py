@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from trizone.cluster.sealing import TOKEN_PREFIX, Keyring, SealError, Session, open_session
+from trizone.cluster.catalog.topology import CatalogUser
+from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SealError, Session, open_session
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
-from trizone.cluster.topology import CatalogUser
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, condition_keys, policy_of
 from trizone.dynamo.user import User

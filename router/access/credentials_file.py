@@ -12,8 +12,8 @@ import os
 
 import msgspec
 
-from trizone.cluster.sealing import SealError, check_private
-from trizone.cluster.text_files import TextError, parse_toml
+from trizone.cluster.runtime.text_files import TextError, parse_toml
+from trizone.cluster.security.secrets import SealError, check_private
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import AccessKey, User, check_user
 from trizone.router.access.credentials import KnownKey

@@ -17,7 +17,7 @@ from trizone.router.access.sigv4 import Request, Verifier
 from trizone.router.scaling.names import SERVICE, TARGET_PREFIX
 
 if TYPE_CHECKING:
-    from trizone.cluster.topology import Topology
+    from trizone.cluster.catalog.topology import Topology
 
 WARN_SECONDS = 60.0
 WARNED_MAX = 1_000

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from functools import cache
 from itertools import islice, takewhile
 
-from trizone.cluster.text_files import closest, suggestion
+from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, policy_of
 from trizone.dynamo.wildcards import glob, variables

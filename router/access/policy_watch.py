@@ -6,8 +6,8 @@ import asyncio
 import logging
 from collections.abc import Iterator, Sequence
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.topology import Topology
 from trizone.dynamo.user import User
 from trizone.router.access.policy_lint import policy_warnings
 from trizone.router.catalog import RouterCatalog

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from trizone.cluster.archive.records import BACKUPS, RESTORE, Backup, Restore
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.context import RequestContext
 from trizone.router.tables.table_description import table_arn

@@ -11,12 +11,12 @@ from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.fan_out import fan_out
-from trizone.cluster.tasks import read_ahead
-from trizone.cluster.topology import Partition
+from trizone.cluster.runtime.tasks import read_ahead
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import next_key

@@ -8,8 +8,8 @@ from typing import Any, Final
 import orjson
 
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore, restore_job_id, restored_table
-from trizone.cluster.jobs import JOBS, Job
-from trizone.cluster.records import CatalogRecord
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.records import CatalogRecord
 from trizone.dynamo.errors import ApiError, limit_exceeded, validation
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import is_being_restored, running_restores

@@ -16,7 +16,7 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.values import dump, load
-from trizone.router.formats.export_lines import ItemChange
+from trizone.formats.export_lines import ItemChange
 from trizone.router.jobs.run import JobContext, JobFailedError
 from trizone.router.jobs.table_scan import RecordPage, fraction_at
 

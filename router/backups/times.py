@@ -11,8 +11,8 @@ from trizone.cluster.archive.manifest import DAY_MS, Period
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
+from trizone.formats.manifests import iso_time
 from trizone.router.context import RequestContext
-from trizone.router.formats.manifests import iso_time
 from trizone.router.tables.continuous_backups import earliest_shown, recovery_window
 
 LAST_TIME: Final = 99_999_999_999.999

@@ -21,7 +21,7 @@ from trizone.router.faults.injection import FaultyRequest
 from trizone.router.faults.shards import split_shards
 from trizone.router.faults.validation import check_fault
 from trizone.router.gateway import Operation
-from trizone.router.http_messages import HttpRequest
+from trizone.router.http.messages import HttpRequest
 
 COMMAND_SECONDS: Final = 60.0
 _TARGET: Final = re.compile(PATH.encode() + rb"(?:/([0-9]{1,18}))?")

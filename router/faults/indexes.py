@@ -6,10 +6,10 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table

@@ -31,7 +31,7 @@ from trizone.router.faults.matching import (
 )
 from trizone.router.gateway import Operation
 from trizone.router.plan import Plan, StalePlanError, Work, carry_out
-from trizone.router.streams import expired_iterator
+from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, reason_of, throttle_failure
 
 COUNT_SECONDS: Final = 10.0

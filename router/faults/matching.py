@@ -11,7 +11,7 @@ from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.throttling import CAUSES, parse_reason
 from trizone.dynamo.values import AttributeValue, canonical_value
-from trizone.router.asks import asks_of
+from trizone.router.access.permissions import asks_of
 from trizone.router.catalog import table_name
 from trizone.router.partiql.parse import parse
 from trizone.router.partiql.statements import Exists, Insert, is_read, source_of

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.splits import SPLIT_JOB, split_summary
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.faults.model import Fault, FaultError
-from trizone.cluster.jobs import JOBS
-from trizone.cluster.splits import SPLIT_JOB, split_summary
-from trizone.cluster.topology import Partition, Topology
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import index_partition_hash, row_key
 from trizone.dynamo.table import Table

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.model import Fault, FaultError, check_known
-from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import CAUSES, parse_reason

@@ -8,8 +8,8 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, ApiError
 from trizone.dynamo.indexes import check_put_size

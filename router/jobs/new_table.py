@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from trizone.cluster.conflict import Conflict
+from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, encode_table
 from trizone.router.jobs.run import JobFailedError, JobRun

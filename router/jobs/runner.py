@@ -15,10 +15,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trizone.cluster.jobs import JOBS, Job
+from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStoreError, StoreUnavailableError
-from trizone.cluster.running_time import RunningTime
-from trizone.cluster.tasks import Tasks, start, stop, unwrap
+from trizone.cluster.runtime.running_time import RunningTime
+from trizone.cluster.runtime.tasks import Tasks, start, stop, unwrap
 from trizone.dynamo.errors import ApiError
 from trizone.router.jobs.run import SAVE_TIMEOUT_S, ClaimLostError, JobContext, JobFailedError, JobRun, Worker
 

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.call import Call, PlainPut
 from trizone.cluster.requests.executor import CatalogView, Done, Executor
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.transport import Transport
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
-from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
-from trizone.router.operations.replies import failure
 from trizone.router.reads.pages import Page
+from trizone.router.replies import failure
 
 
 async def read_range(context: RequestContext, table: Table, query: storage_pb2.Query, page: Page) -> bool:

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions.compile import Compiled

@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import StreamView, Table, TableStream
 from trizone.router.tables.table_checks import INVALID

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from trizone.cluster.conflict import Conflict
+from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import internal, unavailable
 from trizone.dynamo.table import Table, encode_table

@@ -10,8 +10,8 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from trizone.cluster.splits import partitions_missing
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.splits import partitions_missing
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables.index_description import index_warm_units

@@ -10,7 +10,7 @@ import contextlib
 from typing import Final
 
 from trizone.cluster import ledger
-from trizone.cluster.tasks import start
+from trizone.cluster.runtime.tasks import start
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext

@@ -12,10 +12,10 @@ from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.throttle_wire import error_of
-from trizone.cluster.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_canceled, transaction_conflict, unavailable
 from trizone.dynamo.table import Table

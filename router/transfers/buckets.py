@@ -8,7 +8,7 @@ from typing import Any
 from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.objects.store import ObjectStore, is_valid_key
 from trizone.dynamo.errors import validation
-from trizone.router.formats.manifests import under
+from trizone.formats.manifests import under
 
 
 def check_output(members: Mapping[str, Any], prefix_member: str) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.cluster.jobs import Job
-from trizone.router.formats.manifests import SUMMARY
+from trizone.cluster.catalog.jobs import Job
+from trizone.formats.manifests import SUMMARY
 from trizone.router.transfers.export_job import export_of
 from trizone.router.transfers.transfer import Transfer
 

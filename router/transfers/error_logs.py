@@ -8,10 +8,10 @@ from typing import Final
 
 import msgspec
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX
+from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, ENDED_JOBS_MAX
 from trizone.cluster.objects.storage import IMPORTS
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
+from trizone.cluster.runtime.clock import Clock
 from trizone.router.transfers.file_load import BadRow
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 

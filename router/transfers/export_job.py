@@ -6,10 +6,10 @@ from functools import partial
 
 import msgspec
 
-from trizone.cluster.jobs import Job
+from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.wire import storage_pb2
+from trizone.formats.manifests import Export
 from trizone.router.backups.sources import ArchivedRecords
-from trizone.router.formats.manifests import Export
 from trizone.router.jobs.run import JobRun
 from trizone.router.jobs.table_scan import scan_table
 from trizone.router.transfers.buckets import output_bucket

@@ -17,12 +17,12 @@ from typing import Final, TypeAlias
 import msgspec
 from isal import isal_zlib
 
-from trizone.cluster.clock import Clock
 from trizone.cluster.objects.store import AccessDeniedError, ObjectStore
-from trizone.cluster.random_source import RandomSource
-from trizone.cluster.tasks import read_ahead
-from trizone.router.formats.export_lines import Records, export_lines
-from trizone.router.formats.manifests import FILES, DataFile, Export, data_files, manifests
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import read_ahead
+from trizone.formats.export_lines import Records, export_lines
+from trizone.formats.manifests import FILES, DataFile, Export, data_files, manifests
 from trizone.router.jobs.table_scan import RecordPage
 
 FILE_BYTES = 16 << 20

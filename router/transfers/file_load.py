@@ -16,11 +16,11 @@ import msgspec
 from msgspec.structs import replace
 
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore
-from trizone.cluster.tasks import read_ahead
+from trizone.cluster.runtime.tasks import read_ahead
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.formats.rows import FileRow, ReadOptions
+from trizone.formats.rows import FileRow, ReadOptions
 from trizone.router.jobs.bulk_writes import BulkWrite, nth_operation_id, put_of, write_all
 from trizone.router.jobs.run import JobFailedError, JobRun
 from trizone.router.transfers.object_rows import ObjectRows

@@ -7,8 +7,8 @@ from typing import Final
 from urllib.parse import quote
 
 from trizone.cluster.archive.records import OWN, ROOTS
-from trizone.router.formats.manifests import under
-from trizone.router.formats.rows import ReadOptions
+from trizone.formats.manifests import under
+from trizone.formats.rows import ReadOptions
 from trizone.router.jobs.new_table import create_table, open_table
 from trizone.router.jobs.run import JobFailedError, JobRun, TableDeletedError
 from trizone.router.transfers.buckets import output_bucket

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import orjson
 
-from trizone.cluster.jobs import JOBS, Job
+from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import ApiError, access_denied, unavailable, validation
 from trizone.router.context import RequestContext
 from trizone.router.tables.table_checks import INVALID

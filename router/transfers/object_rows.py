@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator
 from typing import IO, Any, Final, cast
 
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore, StoreUnavailableError
-from trizone.router.formats.reader import read_rows
-from trizone.router.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions
+from trizone.formats.reader import read_rows
+from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, FileError, FileRow, ReadOptions
 
 RANGE_BYTES: Final = 4 << 20
 AHEAD_BYTES: Final = 2 * RECORD_BYTES_MAX

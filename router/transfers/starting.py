@@ -7,12 +7,12 @@ from hashlib import blake2b
 from typing import Any, Final
 
 from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS, Job
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.table import Table
+from trizone.formats.manifests import transfer_id
 from trizone.router.context import RequestContext
-from trizone.router.formats.manifests import transfer_id
 from trizone.router.tables.table_description import table_arn
 from trizone.router.transfers.transfer import Transfer
 

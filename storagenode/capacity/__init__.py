@@ -1,1 +1,1 @@
-"""Counts the capacity units of requests, and throttles them by token buckets (docs/throttling.md)."""
+"""Counts the capacity units of requests, and throttles them by token buckets (docs/using/throttling.md)."""

@@ -16,7 +16,7 @@ from trizone.storagenode.capacity.buckets import Bucket
 from trizone.storagenode.capacity.gate import CapacityGate
 from trizone.storagenode.capacity.sampling import KeySampler
 from trizone.storagenode.capacity.usage import Usage
-from trizone.storagenode.state.metering import CONDITION_FAILED, CONFLICT, WriteCost, WriteMeter
+from trizone.storagenode.state.writes.metering import CONDITION_FAILED, CONFLICT, WriteCost, WriteMeter
 
 
 class PartitionMeter(WriteMeter):

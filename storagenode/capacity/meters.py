@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import TypeAlias
 
+from trizone.cluster.catalog.throttling import DEFAULT_POLICY, policy_of
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.throttle_wire import failure_of
-from trizone.cluster.throttling import DEFAULT_POLICY, policy_of
-from trizone.cluster.topology import Partition, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle

@@ -8,10 +8,10 @@ from contextlib import suppress
 from itertools import islice
 from typing import Final, Generic, TypeVar
 
-from trizone.cluster.admin_client import AdminClient, NoLeaderError
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.admin import AdminClient, NoLeaderError
 from trizone.cluster.features import Feature
-from trizone.cluster.topology import Topology
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import admission_pb2
 from trizone.storagenode.capacity.buckets import Bucket
 from trizone.storagenode.capacity.meter import PartitionMeter

@@ -5,7 +5,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_right
 
-from trizone.cluster.disk import FULL_ERRORS
+from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.storagenode.log.batch import Batch
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull, LogTrimmed, LogUnreadable
 from trizone.storagenode.log.frames import (

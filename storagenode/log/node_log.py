@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from trizone.cluster.disk import Disk
+from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
@@ -104,8 +104,8 @@ class NodeLog:
     ) -> tuple[NodeLog, Recovered]:
         """Read the log back, make its tail durable and count this start.
 
-        `machine_crashed`: the machine went down without a clean stop (`storagenode.storage.marks`). Raises LogCorrupt,
-        LogFull, LogBroken, and OSError if files cannot be read.
+        `machine_crashed`: the machine went down without a clean stop (`storagenode.storage.stop_files`). Raises
+        LogCorrupt, LogFull, LogBroken, and OSError if files cannot be read.
         """
         if segment_bytes % BLOCK:
             raise ValueError(f"a segment is a multiple of {BLOCK} bytes")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.messages import Entry
 from trizone.storagenode.log.node_log import NodeLog
 

@@ -9,8 +9,8 @@ import errno
 import threading
 from typing import Final
 
-from trizone.cluster.disk import FULL_ERRORS, Disk, File
-from trizone.cluster.files import read_file
+from trizone.cluster.runtime.disk import FULL_ERRORS, Disk, File
+from trizone.cluster.runtime.files import read_file
 
 SPARES_KEPT: Final = 1
 """Spares above the reserve that recycling leaves: more would hold disk space that the log may never need again."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from trizone.cluster.protobuf import before_bytes, number_field
+from trizone.cluster.net.protobuf import before_bytes, number_field
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.messages import Append

@@ -6,9 +6,9 @@ import asyncio
 from contextlib import suppress
 from math import inf
 
-from trizone.cluster.clock import Clock
-from trizone.replication.deadlines import Deadlines
-from trizone.replication.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
+from trizone.cluster.runtime.clock import Clock
+from trizone.replication.node.deadlines import Deadlines
+from trizone.replication.node.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.tasks import Tasks
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Callable
 from itertools import islice
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.replication.effects import NOTHING
-from trizone.replication.pacing import ELECTIONS_AT_ONCE
+from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
 from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.campaigns import Campaigns
 from trizone.storagenode.replicas.directory import ReplicaDirectory

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.effects import Fetch
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogTrimmed

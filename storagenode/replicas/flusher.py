@@ -13,9 +13,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.histogram import Histogram
+from trizone.cluster.monitoring.histogram import Histogram
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.log.batch import Batch
 from trizone.storagenode.log.errors import LogFull
 from trizone.storagenode.log.node_log import NodeLog

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.runtime.clock import Clock
 from trizone.replication.lease import NEVER
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers

@@ -12,10 +12,10 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from trizone.cluster import convert
-from trizone.cluster.clock import Clock
-from trizone.cluster.sender import Sender
-from trizone.cluster.transport import Stream, Transport, TransportError
+from trizone.cluster.catalog import convert
+from trizone.cluster.net.sender import Sender
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.effects import Fetch
 from trizone.replication.heartbeats import BeatReply, LeaderBeats

@@ -7,8 +7,8 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.runtime.clock import Clock
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace
 from trizone.replication.changes import AddLearner, Change, Promote, RemoveLearner
 from trizone.replication.membership import Member, Membership
 

@@ -7,18 +7,18 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from trizone.cluster import convert
-from trizone.cluster.clock import Clock
-from trizone.cluster.sender import Sender
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.topology import NodePlace
-from trizone.cluster.transport import Stream, Transport
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import NodePlace
+from trizone.cluster.net.sender import Sender
+from trizone.cluster.net.transport import Stream, Transport
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.effects import Fetch
 from trizone.replication.heartbeats import Beat, FollowerBeats, LeaderBeats
 from trizone.replication.lease import NEVER
 from trizone.replication.messages import AppendReply, Message
-from trizone.replication.pacing import Lateness
+from trizone.replication.node.pacing import Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol, TypeAlias
 
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.storagenode.state.decisions import Result
+from trizone.storagenode.state.writes.decisions import Result
 
 WriteResult: TypeAlias = Result | storage_pb2.Failure
 

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace, Topology
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.contact import NodeContact
 from trizone.replication.effects import HardState
 from trizone.replication.lease import NEVER
@@ -30,12 +30,12 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.snapshots.folder import SnapshotFolder
-from trizone.storagenode.snapshots.recovering import founding_membership, log_summary, restore_state
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
 from trizone.storagenode.storage.failed_sync import discard_unsynced
 from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
 
 FIRST_VERSION = 1

@@ -1,8 +1,8 @@
 """Thrifty replication: one follower completes the quorum, and the other gets the same entries in fewer batches.
 
 Where nodes share cores and a disk, the second follower's messages and syncs only delay the first one's
-(docs/decisions/0021-hot-paths.md). Commit rules do not change. If the first follower stalls, the second overtakes it
-within the delay, and is then sent to first.
+(docs/developing/decisions/0021-hot-paths.md). Commit rules do not change. If the first follower stalls, the second
+overtakes it within the delay, and is then sent to first.
 """
 
 from __future__ import annotations

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.read_pacing import ReadPace
 

@@ -7,10 +7,10 @@ from functools import partial
 from itertools import chain
 from math import inf
 
-from trizone.cluster.clock import Clock
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.requests.older_writes import requests_of
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica

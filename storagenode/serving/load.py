@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.pace import LoadDetector
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.pace import LoadDetector
 
 TURN_SECONDS: Final = 0.005
 """How long requests may occupy the event loop before others get it. A step that has begun is finished."""

@@ -9,15 +9,15 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import HASH_SIZE
-from trizone.storagenode.followers.archive_feed import ArchiveFeeds
-from trizone.storagenode.followers.propagation import Propagation
-from trizone.storagenode.followers.regions import Regions
+from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
+from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.backlog import Waiting
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, refuse_again
-from trizone.storagenode.state import streams
+from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.storage.store import StoreBroken
 

@@ -8,7 +8,7 @@ from trizone.storagenode.replicas.damage import BEYOND_REPAIR
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.addressing import range_refusal
-from trizone.storagenode.state.decisions import failure
+from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.storage.store import StoreBroken
 
 Refusal = common_pb2.Refusal

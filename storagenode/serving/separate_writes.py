@@ -7,7 +7,7 @@ from functools import partial
 from typing import TypeAlias
 
 from trizone.cluster.requests.writes import single_requests
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.pending_answers import WriteResult
 from trizone.storagenode.requests import Responder

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.space.admission import grows_data
-from trizone.storagenode.space.pressure import Pressure
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import Separately, failure
-from trizone.storagenode.state.deduplication import reply_from
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Propose, Repeat
+from trizone.storagenode.state.writes.decisions import Separately, failure
+from trizone.storagenode.state.writes.deduplication import reply_from
 
 ENTRY_BYTES = 512
 """The memory that an entry in flight takes besides its payload."""

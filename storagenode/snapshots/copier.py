@@ -13,21 +13,21 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.pace import Pace
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
-from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.snapshots.walking import require_whole
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.failed_sync import discard_unsynced
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
+from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.store import (
     Restoration,
     Store,

@@ -12,19 +12,19 @@ import logging
 from functools import partial
 from typing import Final
 
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import Transport, TransportError
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import Membership
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
-from trizone.storagenode.snapshots.manifest import Manifest, decode_manifest
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
+from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
 
 CALL_SECONDS: Final = 5.0

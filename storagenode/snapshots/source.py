@@ -10,17 +10,17 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.running_time import RunningTime
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotReader
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
-from trizone.storagenode.snapshots.manifest import encode_manifest
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotReader
+from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 
 METHOD: Final = "Peer/Snapshot"
 IDLE_SECONDS: Final = 60.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.node_log import NodeLog

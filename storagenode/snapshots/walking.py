@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError
 

@@ -8,10 +8,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.ballast import NODE_BALLAST_BYTES_MAX, Ballast, node_ballast_bytes
-from trizone.cluster.clock import Clock
-from trizone.cluster.disk import Disk
-from trizone.cluster.executor import BlockingExecutor
+from trizone.cluster.runtime.ballast import NODE_BALLAST_BYTES_MAX, Ballast, node_ballast_bytes
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.store import Stores

@@ -1,1 +1,1 @@
-"""Splits a partition while it serves. docs/internals/splits.md describes the protocol."""
+"""Splits a partition while it serves. docs/developing/splits.md describes the protocol."""

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Final, NamedTuple
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import PartitionState, Topology
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.cluster.topology import PartitionState, Topology
+from trizone.cluster.runtime.clock import Clock
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.storagenode.replicas.directory import ReplicaDirectory

@@ -7,11 +7,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.convert import split_to_wire
+from trizone.cluster.catalog.convert import split_to_wire
+from trizone.cluster.catalog.topology import PartitionState, Topology
 from trizone.cluster.key_range import Split
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.topology import PartitionState, Topology
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire.node_pb2 import SplitReport
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Final, NamedTuple
 
-from trizone.cluster.executor import BlockingExecutor
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.pace import Pace
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import Restoration, Store, StoreError, Stores, WriteBatch

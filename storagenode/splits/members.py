@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.transport import Transport, TransportError
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.hosted import HostedReplica

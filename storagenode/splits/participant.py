@@ -12,8 +12,8 @@ from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.running_time import RunningTime
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace

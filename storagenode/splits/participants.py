@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.directory import ReplicaDirectory

@@ -9,10 +9,10 @@ from trizone.cluster.key_range import ALL_KEYS
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import SnapshotFolder
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies
 from trizone.storagenode.state.lineage import release_batch
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
 KEPT: Final = frozenset({layout.META, layout.CHANGE})
 """The kinds of rows that a released replica keeps."""

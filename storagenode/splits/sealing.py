@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.lineage import SealCommand, encode_seal

@@ -14,16 +14,12 @@ from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table, decode_table
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state import commands, stream_shards
 from trizone.storagenode.state import expiry as expiries
-from trizone.storagenode.state.change_readers import ChangeReaders
-from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
-from trizone.storagenode.state.index_commands import IndexWriteCommand, ReadCommand, TouchCommand
-from trizone.storagenode.state.index_rows import add_rows
-from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
-from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
-from trizone.storagenode.state.regional import save_taken
-from trizone.storagenode.state.regional_commands import (
+from trizone.storagenode.state.changes import stream_shards
+from trizone.storagenode.state.changes.readers import ChangeReaders
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import IndexWriteCommand, ReadCommand, TouchCommand
+from trizone.storagenode.state.commands.regions import (
     ClockCommand,
     CutOffCommand,
     RegionalCommand,
@@ -31,11 +27,16 @@ from trizone.storagenode.state.regional_commands import (
     Tombstone,
     TombstonesCommand,
 )
-from trizone.storagenode.state.transaction_commands import FinishCommand, OnCommit, PrepareCommand
-from trizone.storagenode.state.transaction_group_commands import CommitsCommand, PreparesCommand
-from trizone.storagenode.state.transaction_marks import Mark, Marks, MarkUpdates, marks_of
-from trizone.storagenode.state.transaction_tokens import TokenUpdates
-from trizone.storagenode.state.writes_command import WritesCommand
+from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
+from trizone.storagenode.state.commands.transactions import FinishCommand, OnCommit, PrepareCommand
+from trizone.storagenode.state.commands.writes import WritesCommand
+from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
+from trizone.storagenode.state.index_rows import add_rows
+from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
+from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
+from trizone.storagenode.state.regional import save_taken
+from trizone.storagenode.state.transactions.marks import Mark, Marks, MarkUpdates, marks_of
+from trizone.storagenode.state.transactions.tokens import TokenUpdates
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, StoreBroken, WriteBatch
 

@@ -14,10 +14,10 @@ from typing import Final
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.capacity import write_units
-from trizone.storagenode.state.decisions import Answer, Propose
+from trizone.storagenode.state.commands.indexes import IndexRowWrite, IndexWriteCommand, encode_index_write
 from trizone.storagenode.state.in_flight import InFlight
-from trizone.storagenode.state.index_commands import IndexRowWrite, IndexWriteCommand, encode_index_write
 from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.storage.store import Store, WriteBatch
 
 _POSITION = struct.Struct("<Q")

@@ -14,7 +14,7 @@ from trizone.dynamo.indexes import IndexEntry, IndexProjection
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import load
-from trizone.storagenode.state.metering import IndexRowCosts
+from trizone.storagenode.state.writes.metering import IndexRowCosts
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import IndexCount, Store, WriteBatch
 

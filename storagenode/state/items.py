@@ -18,13 +18,13 @@ from trizone.storagenode.state.indexes import (
     global_indexes_of,
     write_units,
 )
-from trizone.storagenode.state.item_collections import ItemCollections
-from trizone.storagenode.state.metering import UNMETERED, IndexRowCosts, WriteCost
-from trizone.storagenode.state.transaction_marks import Marks
-from trizone.storagenode.state.writes import (
+from trizone.storagenode.state.transactions.marks import Marks
+from trizone.storagenode.state.writes.evaluation import (
     Changed,
     OldItem,
 )
+from trizone.storagenode.state.writes.item_collections import ItemCollections
+from trizone.storagenode.state.writes.metering import UNMETERED, IndexRowCosts, WriteCost
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store
 

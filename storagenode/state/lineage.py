@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.storagenode.state.stream_inheritance import inherit_stream
+from trizone.storagenode.state.changes.stream_inheritance import inherit_stream
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 

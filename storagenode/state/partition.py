@@ -19,31 +19,28 @@ from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.dynamo.values import dump, load
 from trizone.replication.messages import Entry
-from trizone.storagenode.state import commands
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
-from trizone.storagenode.state.change_readers import load_readers
-from trizone.storagenode.state.decisions import Answer, Decision, Propose, Repeat, Result, failure
-from trizone.storagenode.state.deduplication import Deduplication, reply_from
+from trizone.storagenode.state.changes.readers import load_readers
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.writes import encode_transact
 from trizone.storagenode.state.expiry import load_expiry
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.state.indexes import (
     LocalIndexes,
     local_indexes_of,
 )
-from trizone.storagenode.state.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.items import Items, WriteEffect
 from trizone.storagenode.state.lineage import load_lineage
-from trizone.storagenode.state.metering import CONFLICT, UNMETERED
-from trizone.storagenode.state.multi_writes import MultiWrites
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import StaleReads
-from trizone.storagenode.state.transaction_groups import TransactionGroups
-from trizone.storagenode.state.transaction_marks import Mark
-from trizone.storagenode.state.transactions import Transactions
-from trizone.storagenode.state.write_results import unwritten_cost
-from trizone.storagenode.state.writes import (
+from trizone.storagenode.state.transactions.groups import TransactionGroups
+from trizone.storagenode.state.transactions.marks import Mark
+from trizone.storagenode.state.transactions.steps import Transactions
+from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, Repeat, Result, failure
+from trizone.storagenode.state.writes.deduplication import Deduplication, reply_from
+from trizone.storagenode.state.writes.evaluation import (
     Changed,
     Outcome,
     Refused,
@@ -51,7 +48,10 @@ from trizone.storagenode.state.writes import (
     decide_put,
     decide_update,
 )
-from trizone.storagenode.state.writes_command import encode_transact
+from trizone.storagenode.state.writes.item_collections import ITEM_COLLECTION_BYTES_MAX
+from trizone.storagenode.state.writes.metering import CONFLICT, UNMETERED
+from trizone.storagenode.state.writes.multi_writes import MultiWrites
+from trizone.storagenode.state.writes.results import unwritten_cost
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, WriteBatch
 

@@ -21,11 +21,11 @@ from trizone.dynamo.codec import stamp_milliseconds
 from trizone.dynamo.errors import ApiError, internal
 from trizone.dynamo.regions import AHEAD_MS_MAX, Version, number_of, region_of
 from trizone.dynamo.table import Table
-from trizone.storagenode.state.decisions import Answer, Propose, failure
+from trizone.storagenode.state.commands.regions import RegionalRow, SourcePartition, encode_regional
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
-from trizone.storagenode.state.regional_commands import RegionalRow, SourcePartition, encode_regional
-from trizone.storagenode.state.writes import Changed
+from trizone.storagenode.state.writes.decisions import Answer, Propose, failure
+from trizone.storagenode.state.writes.evaluation import Changed
 from trizone.storagenode.storage.store import Store, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"

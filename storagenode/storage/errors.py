@@ -1,6 +1,6 @@
 """The errors of stores."""
 
-from trizone.cluster.disk import FULL_ERRORS
+from trizone.cluster.runtime.disk import FULL_ERRORS
 
 
 class StoreError(Exception):

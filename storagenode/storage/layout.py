@@ -1,4 +1,4 @@
-"""Every row that a partition's store holds: its key's first byte, its form and the form's version.
+"""Every row that a partition's store holds: its key's first byte, its form and the form's version. Pure.
 
 A store is one sorted map. A number here never changes its meaning; a changed form gets a new version and code that
 reads the old one. All integers in keys are big-endian, so that keys sort as numbers do; in values, little-endian.
@@ -32,10 +32,10 @@ with a time to live."""
 CHANGE: Final = b"\x30"
 """+ position, 8 bytes + number among the changes of that entry, 2 bytes → change row (dynamo.change)."""
 PENDING: Final = b"\x40"
-"""+ row key → the mark of a transaction under way (state/transaction_marks.py)."""
+"""+ row key → the mark of a transaction under way (transactions/marks.py)."""
 TOKEN: Final = b"\x41"
 """+ hash of account and client token, 16 bytes → a transaction done in this partition alone
-(state/transaction_tokens.py)."""
+(transactions/tokens.py)."""
 TOKEN_AGE: Final = b"\x42"
 """+ position, 8 bytes → CRC-32 u32, stamp u64, and the key of the TOKEN row that was written there."""
 OPERATION_IDS: Final = b"\x50"

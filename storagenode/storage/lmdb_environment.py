@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 
 import lmdb
 
-from trizone.cluster.allocator import separate_mappings
+from trizone.cluster.runtime.allocator import separate_mappings
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreFull
 from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy

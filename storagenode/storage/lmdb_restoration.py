@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.disk import Disk, File
+from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.storage.lmdb_copy import DATA_FILE
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.single_pages import write_pages

@@ -1,7 +1,7 @@
 """A partition replica's store in an LMDB environment of its own.
 
 Commits are not synced: after a killed process the environment is whole, and the log is replayed from its applied
-position; after a crash of the machine it is thrown away (`marks.py`).
+position; after a crash of the machine it is thrown away (`storage/stop_files.py`).
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from trizone.cluster.disk import Disk
-from trizone.cluster.lmdb_lock import allocate_lock_file
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -16,7 +16,7 @@ class LmdbStores:
     """The environments of a node, one folder each under `directory`."""
 
     def __init__(self, disk: Disk, directory: str, trash: str, wall: Callable[[], float]) -> None:
-        """`disk` must be the real one (`cluster.local_disk`), since LMDB bypasses it. `wall`: the wall clock."""
+        """`disk` must be the real one (`LocalDisk`), since LMDB bypasses it. `wall`: the wall clock."""
         self._disk = disk
         self._directory = directory
         self._staging = f"{directory}.staged"

@@ -12,8 +12,8 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from trizone.cluster.disk import File
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.disk import File
+from trizone.cluster.runtime.local_disk import LocalDisk
 
 ROOM_BYTES: Final = 2 << 20
 """Written ahead at a time, once a file has half of that."""

@@ -1,4 +1,4 @@
-"""The interface of a replica's store. The log provides durability; a store only has to be consistent.
+"""The interface of a replica's store. The log provides durability; a store only has to be consistent. Pure.
 
 `lmdb_store` is the production implementation. `memory_store` serves tests and simulation.
 """

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Final
 
-from trizone.cluster.disk import Disk
+from trizone.cluster.runtime.disk import Disk
 
 TRASH_SECONDS: Final = 24 * 3600
 

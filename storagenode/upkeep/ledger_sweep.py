@@ -15,8 +15,8 @@ from hashlib import blake2b
 from itertools import compress, islice
 
 from trizone.cluster import ledger
-from trizone.cluster.clock import Clock
 from trizone.cluster.ledger import Row, ledger_call, row_of
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settlement import SettlementCaller, finish
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError

@@ -11,8 +11,8 @@ import logging
 from functools import partial
 from typing import Final
 
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.log.node_log import NodeLog
@@ -20,10 +20,10 @@ from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import SnapshotCorrupt, SnapshotFolder
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt, SnapshotFolder
 from trizone.storagenode.storage.store import Restoration, StoreError, Stores
 
 HAND_OVER_SECONDS: Final = 2.0

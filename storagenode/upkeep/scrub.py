@@ -13,11 +13,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.clock import Clock
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.pace import Pace
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.transport import Transport, TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed

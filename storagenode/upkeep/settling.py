@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from trizone.cluster import ledger
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.ledger import ItemLocation, Row
 from trizone.cluster.requests.executor import Executor as RequestExecutor
-from trizone.cluster.running_time import RunningTime
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.running_time import RunningTime
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settlement import finish, settle
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.topology import Topology
 from trizone.dynamo.errors import ApiError
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -10,7 +10,7 @@ import asyncio
 import logging
 from typing import Final
 
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.codec import CorruptItem, header_of, stamp_milliseconds
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica

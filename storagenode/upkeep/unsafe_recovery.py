@@ -14,17 +14,17 @@ from typing import Final
 
 import msgspec
 
-from trizone.cluster.disk import Disk
-from trizone.cluster.files import read_file
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import MEMBERSHIP, Entry
 from trizone.storagenode.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
-from trizone.storagenode.snapshots.recovering import founding_membership, log_summary
-from trizone.storagenode.storage import marks
-from trizone.storagenode.storage.marks import LastStop
+from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary
+from trizone.storagenode.storage.stop_files import LastStop
 
 AHEAD: Final = 1_000
 """Added to the survivor's epoch and membership version, to exceed those of the lost replicas."""
@@ -61,8 +61,8 @@ class StoppedNode:
         if content is None or not has_log(disk, f"{data}/log"):
             raise RecoveryRefused(f"{data} holds no storage node's log: there is nothing to go on with.")
         self.node = msgspec.json.decode(content, type=Identity).node
-        self._stop = marks.last_stop(disk, data)
-        marks.forget_clean(disk, data)
+        self._stop = stop_files.last_stop(disk, data)
+        stop_files.forget_clean(disk, data)
         self._log, found = NodeLog.open(
             disk,
             f"{data}/log",
@@ -116,7 +116,7 @@ class StoppedNode:
         """Leave the node as it was stopped."""
         self._log.close()
         if self._stop is LastStop.CLEAN:
-            marks.mark_clean(self._disk, self._data)
+            stop_files.mark_clean(self._disk, self._data)
 
 
 def _survivor(found: RecoveredReplica) -> Survivor:

@@ -19,7 +19,7 @@ import pytest
 from tests.chaos.http_client import HttpClient
 from tests.chaos.real_cluster import DEADLINE_S, until
 from tests.integration.launching import READY, Up
-from trizone.readiness import http_get
+from trizone.launcher.readiness import http_get
 
 ROOT = Path(__file__).parents[2]
 Version = Sequence[str]

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from tests.integration.launching import Up, is_alive, status_of
-from trizone.data_directory import DataDirectory
 from trizone.dynamo.keys import partition_hash
+from trizone.local.data_directory import DataDirectory
 
 T = TypeVar("T")
 POLL_S = 0.05

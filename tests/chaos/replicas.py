@@ -6,7 +6,7 @@ from collections.abc import Container, Iterator
 from contextlib import closing
 from pathlib import Path
 
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Store

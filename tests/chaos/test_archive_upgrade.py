@@ -10,9 +10,9 @@ import pytest
 from tests.chaos.deployment import CURRENT, deployed, version_at
 from tests.chaos.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
+from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.folder import FolderStore
-from trizone.cluster_backups.verify import ArchiveCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -11,17 +11,17 @@ from tests.chaos.keys import key_in
 from tests.chaos.load import create_table
 from tests.chaos.real_cluster import PartitionView, RealCluster, running_cluster
 from tests.chaos.test_durability import client_of, get_of, put_of
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.local_disk import LocalDisk
+from trizone.client.operator_access import operator_security
+from trizone.client.users import settings_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Stream
 from trizone.cluster.requests.lane import METHOD
-from trizone.cluster.transport import Stream
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire import storage_pb2
-from trizone.data_directory import DataDirectory
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.values import dump
-from trizone.operator_access import operator_security
+from trizone.local.data_directory import DataDirectory
 from trizone.storagenode.catalog_copy import load_catalog
-from trizone.users import settings_of
 
 ASLEEP_S = 5.0
 DEADLINE_MS = 30_000

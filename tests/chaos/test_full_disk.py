@@ -16,9 +16,9 @@ from botocore.exceptions import ClientError
 from tests.chaos.real_cluster import free_port
 from tests.chaos.small_disks import small_disks
 from tests.integration.launching import Up, eventually, is_alive, status_of, trizone_command
-from trizone.cluster.local_disk import LocalDisk
-from trizone.data_directory import DataDirectory
-from trizone.storagenode.storage import marks
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.local.data_directory import DataDirectory
+from trizone.storagenode.storage import stop_files
 
 pytestmark = pytest.mark.slow
 KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]
@@ -150,7 +150,7 @@ def leaders(data):
 
 STORES = """
 import os, sys
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 stores = LmdbStores(LocalDisk(), sys.argv[1] + "/partitions", sys.argv[1] + "/trash", lambda: 0)
@@ -186,10 +186,10 @@ def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, t
 def test_stores_are_not_trusted_after_their_volume_was_mounted_again(disks, tmp_path, kind):
     disk, container = tmp_path / "disk", tmp_path / "container"
     disks.mount(kind, disk, 320)
-    marks.mark_running(LocalDisk(), str(disks.outside(disk)))
+    stop_files.mark_running(LocalDisk(), str(disks.outside(disk)))
     container.mkdir()
     disks.run("mount", "--bind", disk, container)
-    assert marks.last_stop(LocalDisk(), str(disks.outside(container))) is marks.LastStop.PROCESS_CRASHED
+    assert stop_files.last_stop(LocalDisk(), str(disks.outside(container))) is stop_files.LastStop.PROCESS_CRASHED
     disks.run("umount", container, disk)
     disks.run("mount", "-o", "loop", disks.image(disk), disk)
-    assert marks.last_stop(LocalDisk(), str(disks.outside(disk))) is marks.LastStop.MACHINE_CRASHED
+    assert stop_files.last_stop(LocalDisk(), str(disks.outside(disk))) is stop_files.LastStop.MACHINE_CRASHED

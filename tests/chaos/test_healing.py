@@ -19,10 +19,10 @@ from tests.chaos.load import Load, create_table, under_load, values_found
 from tests.chaos.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.replicas import differing_replicas
 from tests.integration.launching import finished
+from trizone.client.nodes import NodeStatus, ask
+from trizone.client.status import read_status
+from trizone.client.users import settings_of
 from trizone.cluster.wire.admin_pb2 import NodeRequest
-from trizone.nodes import NodeStatus, ask
-from trizone.status import read_status
-from trizone.users import settings_of
 
 SEED = 20_262
 WRITERS = 6

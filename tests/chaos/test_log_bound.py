@@ -17,8 +17,8 @@ from tests.chaos.keys import key_in
 from tests.chaos.load import create_table
 from tests.chaos.real_cluster import RealCluster, until
 from tests.chaos.test_durability import client_of
-from trizone.data_directory import DataDirectory
-from trizone.readiness import http_get
+from trizone.launcher.readiness import http_get
+from trizone.local.data_directory import DataDirectory
 
 TABLES, PARTITIONS = 100, 300
 SEGMENT, BOUND = 1 << 20, 24 << 20

@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from bench.calls import call
 from bench.elections import GATHERED, Nodes, busy_core, create_tables
-from bench.requests import key_of
-from bench.server import running_cluster
+from bench.harness.calls import call
+from bench.harness.requests import key_of
+from bench.harness.server import running_cluster
 
 TABLES = 1000
 

@@ -1,4 +1,6 @@
-"""Upgrades under load, as docs/upgrades.md describes them. UPGRADE_FROM names the old commit; the default is HEAD~1."""
+"""Upgrades under load, as docs/running/upgrades.md describes them. UPGRADE_FROM names the old commit; the default is
+HEAD~1.
+"""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from tests.chaos.conftest import Report
 from tests.chaos.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.trial import Trial
 from tests.integration.launching import finished
-from trizone.status import read_status
+from trizone.client.status import read_status
 
 SEED = 20_268
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]

@@ -12,7 +12,7 @@ import pytest
 from tests.chaos.conftest import Report
 from tests.chaos.trial import Trial
 from tests.chaos.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
-from trizone.composition import zones_of
+from trizone.launcher.composition import zones_of
 
 SEED = 20_265
 CUT_S = 3.0

@@ -14,8 +14,8 @@ from xml.sax.saxutils import escape
 from tests.chaos.conftest import Report
 from tests.chaos.load import Load
 from tests.chaos.real_cluster import RealCluster
-from trizone.data_directory import DataDirectory
-from trizone.readiness import http_get
+from trizone.launcher.readiness import http_get
+from trizone.local.data_directory import DataDirectory
 
 SAMPLE_S = 0.5
 _WON = re.compile(rb"^trizone_storagenode_elections_won_total (\d+)", re.MULTILINE)

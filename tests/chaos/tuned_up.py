@@ -16,13 +16,13 @@ from typing import Any
 
 import msgspec
 
-from trizone import ports
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.composition import ProcessSpec
-from trizone.data_directory import DataDirectory
-from trizone.launcher import Launcher, found_or_founded
-from trizone.supervisor import Child
-from trizone.up_options import UpOptions
+from trizone.launcher.composition import ProcessSpec
+from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.options import UpOptions
+from trizone.launcher.supervisor import Child
+from trizone.local import ports
+from trizone.local.data_directory import DataDirectory
 
 
 class TunedLauncher(Launcher):

@@ -13,8 +13,8 @@ from tests.chaos.real_cluster import RealCluster, free_port
 from tests.chaos.relay import Relay
 from tests.chaos.zones import HUB_ADDRESS, Zones, require_zones
 from tests.integration.launching import Up
-from trizone.composition import zones_of
-from trizone.data_directory import DataDirectory
+from trizone.launcher.composition import zones_of
+from trizone.local.data_directory import DataDirectory
 
 REGION = "us-east-1"
 

@@ -20,13 +20,13 @@ from typing import Any
 import msgspec
 
 from tests.chaos.zones import RUN
-from trizone import ports
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
-from trizone.composition import ProcessSpec
-from trizone.data_directory import DataDirectory, ProcessRecord
-from trizone.launcher import Launcher, found_or_founded
-from trizone.supervisor import Child, Command
-from trizone.up_options import UpOptions
+from trizone.launcher.composition import ProcessSpec
+from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.options import UpOptions
+from trizone.launcher.supervisor import Child, Command
+from trizone.local import ports
+from trizone.local.data_directory import DataDirectory, ProcessRecord
 
 
 @dataclass(frozen=True)

@@ -21,8 +21,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.compose.engine import Project, docker, eventually
 from tests.compose.ledger import TABLE, Ledger, connect, create
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import TransportError
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import TransportError
 
 pytestmark = [
     pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),

@@ -17,7 +17,7 @@ from tests.property.test_router_input import HTTP_WORDS, gateway
 from tests.property.test_router_requests import NoNodes, Unchangeable
 from tests.unit.router_fakes import ManualClock
 from tests.unit.router_http import Client
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.dynamo import keys, number
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
@@ -25,9 +25,9 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.update import apply_update
 from trizone.dynamo.values import canonical_item, dump, load
+from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.gateway import Gateway
-from trizone.router.http_messages import HttpRequest, HttpResponse
-from trizone.router.operations import REGISTRY
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.shapes.model import targets
 
 OPERATIONS = sorted(REGISTRY)

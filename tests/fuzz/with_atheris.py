@@ -10,7 +10,7 @@ from pathlib import Path
 
 import atheris
 
-with atheris.instrument_imports(include=["dynamo", "router"]):
+with atheris.instrument_imports(include=["trizone"]):
     from tests.fuzz.targets import TARGETS, seeds
 
 INPUT_SIZE_MAX = 4_096

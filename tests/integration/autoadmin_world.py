@@ -8,15 +8,15 @@ from contextlib import suppress
 from dataclasses import replace
 
 from tests.unit.autoadmin_samples import CLUSTER, nodes
+from trizone.autoadmin.consensus.state import MemoryState, StateStore
 from trizone.autoadmin.service import AutoAdmin
-from trizone.autoadmin.state import MemoryState, StateStore
-from trizone.cluster.convert import node_to_wire, update_from_wire, update_to_wire
-from trizone.cluster.executor import ThreadExecutor
+from trizone.cluster.catalog.convert import node_to_wire, update_from_wire, update_to_wire
+from trizone.cluster.catalog.topology import NodePlace, PartitionState, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Stream, TransportError
+from trizone.cluster.runtime.executor import ThreadExecutor
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.topology import NodePlace, PartitionState, Topology
-from trizone.cluster.transport import Handlers, Stream, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.table import Table, decode_table, encode_table
 

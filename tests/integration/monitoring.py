@@ -20,7 +20,7 @@ import boto3
 from botocore.config import Config
 
 from tests.integration.launching import eventually, status_of
-from trizone.ports import HOST
+from trizone.local.ports import HOST
 
 PROMETHEUS = shutil.which("prometheus")
 TABLE = "orders"

@@ -16,11 +16,11 @@ import boto3
 import msgspec
 from botocore.config import Config
 
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.random_source import SystemRandom
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.launcher.services import Services
 from trizone.replicator.service import Replicator
-from trizone.services import Services
 
 START_S = 30.0
 WAIT_S = 20.0

@@ -71,8 +71,8 @@ def _with(alert: str, expression: str) -> str:
 def test_every_alert_has_both_tests_and_a_section_of_the_troubleshooting_guide() -> None:
     tested = re.findall(r"- name: (\w+) (fires|stays silent)", TESTS.read_text())
     assert tested == [(alert, outcome) for alert in ALERTS for outcome in ("fires", "stays silent")]
-    guide = (ROOT / "docs" / "troubleshooting.md").read_text()
+    guide = (ROOT / "docs/using/troubleshooting.md").read_text()
     sections = re.findall(r"^### (\w+)$", guide, re.MULTILINE)
     assert sections == ALERTS
     for alert in ALERTS:
-        assert f"runbook_url: docs/troubleshooting.md#{alert.lower()}\n" in RULES.read_text()
+        assert f"runbook_url: docs/using/troubleshooting.md#{alert.lower()}\n" in RULES.read_text()

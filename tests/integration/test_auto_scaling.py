@@ -7,8 +7,8 @@ from botocore.exceptions import ClientError
 
 from tests.integration.regions import Regions, until
 from trizone import Cluster
+from trizone.router.access.permissions import asks_of
 from trizone.router.access.policy_lint import policy_warnings
-from trizone.router.asks import asks_of
 
 EAST, WEST = "us-east-1", "eu-west-1"
 CONFIGURATION = "TargetTrackingScalingPolicyConfiguration"

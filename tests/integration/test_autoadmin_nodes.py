@@ -8,7 +8,7 @@ import pytest
 
 from tests.integration.autoadmin_world import ADDRESS, FakeNode, World, described, until
 from tests.unit.autoadmin_samples import CLUSTER, sample_table
-from trizone.cluster.topology import NodePlace
+from trizone.cluster.catalog.topology import NodePlace
 from trizone.cluster.wire import admin_pb2
 
 SPARE = NodePlace(9, "a9", "us-east-1", "a", "127.0.0.1:9")

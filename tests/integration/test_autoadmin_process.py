@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.unit.autoadmin_samples import CLUSTER, nodes
-from trizone.cluster.convert import node_to_wire
+from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.grpc_transport import GrpcTransport
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.settings import AutoAdminSettings, format_settings
-from trizone.cluster.transport import Stream, TransportError
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 READY_SECONDS = 20.0

@@ -12,8 +12,8 @@ import pytest
 from tests.integration.autoadmin_world import ADDRESS, FakeNode, Watched, World, described, until
 from tests.unit.autoadmin_samples import CLUSTER, nodes, sample_table
 from trizone.autoadmin.adoption import WAIT_SECONDS
-from trizone.autoadmin.state import MemoryState
-from trizone.cluster.topology import Topology
+from trizone.autoadmin.consensus.state import MemoryState
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 
 
@@ -218,7 +218,7 @@ async def test_a_session_that_lost_its_full_report_changes_no_address(world: Wor
 
 
 async def test_a_quiet_watch_repeats_its_version(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trizone.autoadmin.follower.CONFIRM_S", 0.01)
+    monkeypatch.setattr("trizone.autoadmin.catalog_sender.CONFIRM_S", 0.01)
     stream, watched = await world.watch()
     for _ in range(2):
         await watched.take(await asyncio.wait_for(stream.receive(), 20))

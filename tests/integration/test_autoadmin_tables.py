@@ -11,10 +11,10 @@ import pytest
 
 from tests.integration.autoadmin_world import World, described, until
 from tests.unit.autoadmin_samples import sample_table
-from trizone.autoadmin import size_limit
-from trizone.autoadmin.state import MemoryState
-from trizone.autoadmin.view import SILENT_SECONDS
-from trizone.cluster.topology import PartitionState, Topology
+from trizone.autoadmin.catalog import size_limit
+from trizone.autoadmin.consensus.state import MemoryState
+from trizone.autoadmin.plans.view import SILENT_SECONDS
+from trizone.cluster.catalog.topology import PartitionState, Topology
 from trizone.dynamo.table import Index, KeySchema
 
 
@@ -106,7 +106,7 @@ async def test_an_unfinished_creation_goes_on_after_a_restart(world: World) -> N
 
 
 async def test_two_missing_zones_are_told_and_nothing_is_made(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trizone.autoadmin.tables.REPORTS_SECONDS", 0.1)
+    monkeypatch.setattr("trizone.autoadmin.calls.tables.REPORTS_SECONDS", 0.1)
     for node in world.nodes[1:]:
         await node.close()
     await until(lambda: world.admin.live_nodes == 1)

@@ -6,8 +6,8 @@ import pytest
 
 from tests.integration.threaded_services import ThreadedServices
 from trizone.cluster.requests.executor import Executor
+from trizone.router.apis.dynamodb import batch_write_item
 from trizone.router.context import RequestContext
-from trizone.router.operations import batch_write_item
 
 MEMBERS = 6
 

@@ -10,14 +10,14 @@ from xml.etree import ElementTree
 
 import pytest
 
-from bench import requests
 from bench.__main__ import ALL, bench
 from bench.comparison import COMPARISON
 from bench.expressions import EXPRESSIONS
+from bench.harness import requests
+from bench.harness.load import Measured, all_of, run
+from bench.harness.requests import WORKLOADS, http_request
 from bench.lag import row
-from bench.load import Measured, all_of, run
 from bench.peers import OURS, Cell, plot, table, write
-from bench.requests import WORKLOADS, http_request
 from bench.transactions import TRANSACTIONS
 
 

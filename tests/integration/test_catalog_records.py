@@ -6,12 +6,12 @@ import pytest
 
 from tests.integration.autoadmin_world import ADDRESS, World
 from tests.unit.autoadmin_samples import CLUSTER
-from trizone.autoadmin import record_changes
-from trizone.autoadmin.state import MemoryState
-from trizone.cluster.admin_client import AdminClient
-from trizone.cluster.jobs import JOBS, Job, PartProgress
-from trizone.cluster.record_client import RecordClient
-from trizone.cluster.records import RecordKind
+from trizone.autoadmin.catalog import record_changes
+from trizone.autoadmin.consensus.state import MemoryState
+from trizone.cluster.catalog.jobs import JOBS, Job, PartProgress
+from trizone.cluster.catalog.records import RecordKind
+from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.records import RecordClient
 from trizone.dynamo.errors import ApiError
 
 NAMES = RecordKind("names", list[str])

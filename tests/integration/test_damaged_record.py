@@ -10,7 +10,7 @@ from typing import Any
 import boto3
 import pytest
 
-from trizone.services import Services
+from trizone.launcher.services import Services
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.store import WriteBatch
 

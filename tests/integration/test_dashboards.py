@@ -29,8 +29,8 @@ EAST, WEST = "us-east-1", "eu-west-1"
 
 
 def metrics_named_in_the_docs() -> set[str]:
-    """Whole names of metrics in docs/metrics.md; a histogram is known by its sum."""
-    named = re.findall(r"`((?:trizone|process)_[a-z_]+[a-z])(?:`|{)", (ROOT / "docs" / "metrics.md").read_text())
+    """Whole names of metrics in docs/running/metrics.md; a histogram is known by its sum."""
+    named = re.findall(r"`((?:trizone|process)_[a-z_]+[a-z])(?:`|{)", (ROOT / "docs/running/metrics.md").read_text())
     assert len(named) > 40
     return set(named)
 

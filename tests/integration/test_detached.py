@@ -16,11 +16,11 @@ import pytest
 from tests.integration.launching import READY, eventually, finished, is_alive, isolated, running, trizone_command
 from tests.integration.test_launcher import connect, create_table
 from trizone.__main__ import main
-from trizone.data_directory import DataDirectory
-from trizone.discovery import find_directory
+from trizone.client.status import endpoint_status, read_status
+from trizone.client.target import Endpoint
 from trizone.errors import CommandError
-from trizone.status import endpoint_status, read_status
-from trizone.target import Endpoint
+from trizone.local.data_directory import DataDirectory
+from trizone.local.discovery import find_directory
 
 LONG_NAME = "orders." + "x" * 248
 

@@ -13,7 +13,7 @@ from tests.integration.launching import eventually, running
 from tests.integration.test_backups import back_up, contents, put, refusal
 from tests.simulation.checkers.restores import recovery_request, table_request
 from trizone.__main__ import main
-from trizone.cluster_backups import restore
+from trizone.cli.cluster_backups import restore
 
 pytestmark = pytest.mark.timeout(240)
 

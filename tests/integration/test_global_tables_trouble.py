@@ -13,9 +13,9 @@ from tests.integration.test_global_tables import get, global_table, replicas, sc
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.regions import replica_of
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state.change_readers import region_reader
-from trizone.storagenode.state.index_commands import encode_read
-from trizone.storagenode.state.regional_commands import encode_cut_off
+from trizone.storagenode.state.changes.readers import region_reader
+from trizone.storagenode.state.commands.indexes import encode_read
+from trizone.storagenode.state.commands.regions import encode_cut_off
 from trizone.storagenode.storage import layout
 
 EAST, WEST = "us-east-1", "eu-west-1"

@@ -14,7 +14,7 @@ import boto3
 import pytest
 
 from trizone import Cluster
-from trizone.services import Services
+from trizone.launcher.services import Services
 
 START_S_MAX = 0.3
 

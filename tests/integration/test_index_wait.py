@@ -6,7 +6,7 @@ import uuid
 import pytest
 
 from tests.integration.threaded_services import ThreadedServices
-from trizone.storagenode.followers.propagation import IndexSender
+from trizone.storagenode.feeds.propagation import IndexSender
 
 INDEX = "by-group"
 

@@ -47,8 +47,8 @@ def create_table(folder):
 @pytest.mark.parametrize(
     ("path", "created"),
     [
-        ("docs/security.md", "certs/https.pem"),
-        pytest.param("docs/install.md", "certs/admin-3.pem", marks=pytest.mark.slow),
+        ("docs/running/security.md", "certs/https.pem"),
+        pytest.param("docs/running/install.md", "certs/admin-3.pem", marks=pytest.mark.slow),
         ("deploy/kubernetes/README.md", "secret/admin.toml"),
     ],
 )
@@ -67,14 +67,14 @@ def test_starting_a_cluster(command, tmp_path):
 
 @pytest.mark.slow
 def test_following_logs(tmp_path):
-    up, logs, stop = steps("commands", "up, stop and logs")[:3]
+    up, logs, stop = steps("using/commands", "up, stop and logs")[:3]
     output = run(tmp_path, up, f"({logs}\n) >log &", "until [ -s log ]; do sleep 0.1; done", stop, "wait $!", "cat log")
     assert "router" in output.splitlines()[-1]
 
 
 @pytest.mark.slow
 def test_users_and_policies(tmp_path):
-    text = page("docs/security.md")
+    text = page("docs/running/security.md")
     (tmp_path / "policy.json").write_text(blocks(text, "json")[0])
     session = next(line for line, _ in lines(text) if "user session" in line).replace("NAME", "app")
     assert "AWS_SESSION_TOKEN" in run(tmp_path, blocks(text, "sh")[0], session, "trizone stop")
@@ -83,15 +83,15 @@ def test_users_and_policies(tmp_path):
 @pytest.mark.slow
 @pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed")
 def test_global_tables(tmp_path):
-    script = blocks(page("docs/global-tables.md"), "sh")
+    script = blocks(page("docs/using/global-tables.md"), "sh")
     assert '"RegionName": "eu-west-1"' in run(tmp_path, CREDENTIALS, *script, "trizone stop")
 
 
 @pytest.mark.slow
 def test_adding_and_removing_nodes(tmp_path):
-    check = blocks(page("docs/operations.md", "Check the cluster"), "sh")
-    add = steps("operations", "Add storage nodes")
-    drain, listing, remove = steps("operations", "Remove a storage node")[:3]
+    check = blocks(page("docs/running/operations.md", "Check the cluster"), "sh")
+    add = steps("running/operations", "Add storage nodes")
+    drain, listing, remove = steps("running/operations", "Remove a storage node")[:3]
     wait = f"until {listing} | grep -E 'draining +0 '; do sleep 0.5; done"
     output = run(tmp_path, "trizone up", create_table(tmp_path), *check, *add, drain, wait, remove, "trizone stop")
     assert "6 storage nodes" in output

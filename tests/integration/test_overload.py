@@ -9,8 +9,8 @@ import boto3
 import pytest
 from botocore.config import Config
 
-from bench.overload_kinds import KINDS, UNIQUE, load_tables
-from bench.server import running_cluster
+from bench.harness.overload_kinds import KINDS, UNIQUE, load_tables
+from bench.harness.server import running_cluster
 
 THREADS = 64
 QUICK = ("scan", "large-batch")

@@ -11,7 +11,7 @@ import pytest
 
 from tests.tidy.sources import PACKAGES, ROOT
 
-FOLDERS = [name for name in PACKAGES if name != "trizone"]
+FOLDERS = ["dynamo", "cluster", *(name for name in PACKAGES if name != "trizone")]
 USERS_TESTS = """
 import pathlib, subprocess, sys
 import boto3, cluster, dynamo, router

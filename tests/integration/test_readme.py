@@ -15,7 +15,7 @@ import pytest
 from tests.integration.launching import isolated
 from trizone import Cluster
 
-PAGES = ("README.md", "docs/getting-started.md")
+PAGES = ("README.md", "docs/using/getting-started.md")
 README = "".join((Path(__file__).parents[2] / page).read_text(encoding="utf-8") for page in PAGES)
 ENDPOINT = "http://127.0.0.1:8000"
 

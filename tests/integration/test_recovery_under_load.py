@@ -17,7 +17,7 @@ import pytest
 from tests.integration.launching import eventually, finished, pids_of, running, status_of
 from tests.integration.seaweed import Seaweed
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
-from trizone.api_client import connect
+from trizone.client.api_client import connect
 from trizone.dynamo.errors import ApiError
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]

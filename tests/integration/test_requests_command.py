@@ -10,9 +10,9 @@ import pytest
 from tests.integration.test_streams import create, failure, key
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
+from trizone.cli.request_watch import Watcher
+from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
-from trizone.request_watch import Watcher
-from trizone.target import parse_endpoint
 
 
 def test_requests_are_printed_as_they_come(trizone_cluster, trizone_client):

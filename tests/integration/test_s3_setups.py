@@ -15,12 +15,12 @@ from botocore.credentials import Credentials
 
 from tests.integration.test_transfers import ended, lines, new_table, start_import
 from trizone import Cluster
-from trizone.cluster.clock import SystemClock
 from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.objects.store import StoreUnavailableError
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import Settings
-from trizone.router.formats.manifests import FILES, Export, data_files
+from trizone.formats.manifests import FILES, Export, data_files
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
 

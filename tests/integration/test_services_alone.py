@@ -12,9 +12,9 @@ import pytest
 
 from tests.integration.launching import eventually, trizone_command
 from tests.unit.certificates import Authority
-from trizone.cluster.access import ROLES
-from trizone.ports import choose
-from trizone.readiness import http_get
+from trizone.cluster.security.access import ROLES
+from trizone.launcher.readiness import http_get
+from trizone.local.ports import choose
 
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 COMPLETE = {

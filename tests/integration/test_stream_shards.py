@@ -8,11 +8,11 @@ import pytest
 
 from tests.integration.test_streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from tests.integration.threaded_services import WAIT_S, ThreadedServices, client_of
-from trizone.cluster.topology import Topology
-from trizone.storagenode.followers.feed import Consumer
-from trizone.storagenode.followers.reader_loop import ReaderLoop
-from trizone.storagenode.followers.shard_rollover import ShardRollover
-from trizone.storagenode.followers.stream_trimming import StreamTrimming
+from trizone.cluster.catalog.topology import Topology
+from trizone.storagenode.feeds.feed import Consumer
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.feeds.shard_rollover import ShardRollover
+from trizone.storagenode.feeds.stream_trimming import StreamTrimming
 
 PARTITIONS = 3
 DAY = 86_400

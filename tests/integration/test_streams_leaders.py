@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from examples import stream_aggregate
-from trizone.services import Services
+from trizone.launcher.services import Services
 
 LEADER_CHANGES_MIN = 3
 

@@ -13,10 +13,11 @@ import boto3
 import pytest
 
 from tests.integration.test_transfers import ended, items, new_table
-from trizone import Cluster, services
-from trizone.cluster import tasks
-from trizone.cluster.memory_transport import MemoryNetwork
-from trizone.services import Services
+from trizone import Cluster
+from trizone.cluster.net.memory_transport import MemoryNetwork
+from trizone.cluster.runtime import tasks
+from trizone.launcher import services
+from trizone.launcher.services import Services
 
 RESTARTING = {
     "router.jobs.runner.JobRunner._watch_catalog": "job_watch",

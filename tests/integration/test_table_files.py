@@ -14,11 +14,11 @@ import pytest
 from tests.integration.test_transfers import EVERY_TYPE, items, lines, new_table
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cluster.clock import SystemClock
 from trizone.cluster.objects.folder import FolderStore
-from trizone.cluster.random_source import SeededRandom
-from trizone.router.formats.export_lines import ItemChange
-from trizone.router.formats.manifests import Export
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.formats.export_lines import ItemChange
+from trizone.formats.manifests import Export
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
 

@@ -21,12 +21,12 @@ from tests.integration.launching import READY, Up, eventually, finished, running
 from tests.integration.test_launcher import create_table, found, put
 from tests.unit.certificates import Authority
 from trizone.__main__ import main
-from trizone.cluster.grpc_security import Security
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import TransportError
-from trizone.data_directory import DataDirectory
-from trizone.operator_access import operator_security
-from trizone.users import settings_of
+from trizone.client.operator_access import operator_security
+from trizone.client.users import settings_of
+from trizone.cluster.net.grpc_security import Security
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import TransportError
+from trizone.local.data_directory import DataDirectory
 
 CALLS = ("Node/Status", "Node/Catalog", "Peer/Snapshot", "Admin/CreateTable", "Admin/Status", "No/Such")
 STREAMS = ("Storage/Requests", "Peer/Replicate", "Node/Session", "Admin/Watch", "Member/Step")

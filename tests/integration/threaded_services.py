@@ -8,8 +8,8 @@ import boto3
 import uvloop
 from botocore.config import Config
 
-from trizone.services import Services
-from trizone.temporary import temporary_folder
+from trizone.launcher.services import Services
+from trizone.local.temporary import temporary_folder
 
 WAIT_S = 60
 

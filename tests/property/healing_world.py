@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from random import Random
 
 from tests.unit.autoadmin_samples import create, nodes, sample_catalog, sample_table
-from trizone.autoadmin.actions import Action, AddReplica, ChangePartitions, ReleaseReplicas
-from trizone.autoadmin.catalog import Catalog, CatalogChange, with_active_tables, with_node
-from trizone.autoadmin.membership import with_draining
-from trizone.autoadmin.performing import perform
-from trizone.autoadmin.planner import Leaders, Rules, plan
-from trizone.autoadmin.view import View
-from trizone.cluster.topology import MembershipChange, NodePlace, Partition, PartitionState, Topology
+from trizone.autoadmin.catalog.actions import Action, AddReplica, ChangePartitions, ReleaseReplicas
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, with_active_tables, with_node
+from trizone.autoadmin.catalog.membership import with_draining
+from trizone.autoadmin.plans.performing import perform
+from trizone.autoadmin.plans.planner import Leaders, Rules, plan
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partition, PartitionState, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
 
 Plan = Callable[[Topology, View, float, Rules], Sequence[Action]]

@@ -19,9 +19,9 @@ import msgspec
 
 from tests.unit.router_fakes import ManualClock
 from tests.unit.split_samples import child_store, seal_entry
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.key_range import Split
 from trizone.cluster.requests.call import Call, PartitionSplitError
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, unavailable
@@ -31,11 +31,11 @@ from trizone.dynamo.keys import row_key, split_hashes
 from trizone.dynamo.table import Index, KeySchema, Table, encode_table
 from trizone.dynamo.values import Item, dump, load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.followers.propagation import Propagation
-from trizone.storagenode.followers.reader_loop import ReaderLoop
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import Propose
+from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.writes.decisions import Propose
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import WriteBatch

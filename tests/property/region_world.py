@@ -18,12 +18,12 @@ from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import Version, readers_of, region_of, replica_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import dump
-from trizone.storagenode.state import regional_reads as reads
-from trizone.storagenode.state.change_readers import region_reader
-from trizone.storagenode.state.change_slices import has_change, read_changes
-from trizone.storagenode.state.index_commands import encode_read
+from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.changes.readers import region_reader
+from trizone.storagenode.state.changes.slices import has_change, read_changes
+from trizone.storagenode.state.commands.indexes import encode_read
+from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose
-from trizone.storagenode.state.regional_commands import encode_clock, encode_tombstones
 from trizone.storagenode.storage import layout
 
 NAMES = "abcdefgh"

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from trizone.console.model.values import item_text, parse_item
 from trizone.dynamo.values import canonical_item
-from trizone.router.formats.reader import read_rows
-from trizone.router.formats.rows import ReadOptions
-from trizone.router.formats.typed_csv import columns_of, header_line, item_line
+from trizone.formats.reader import read_rows
+from trizone.formats.rows import ReadOptions
+from trizone.formats.typed_csv import columns_of, header_line, item_line
 
 texts = st.lists(st.sampled_from([*"a1=+-@#'\",;| \t\r\n\x00\ufeff\u2028\xa0😀", " (S)", "sep="]), max_size=5).map(
     "".join

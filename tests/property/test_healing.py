@@ -7,12 +7,12 @@ from random import Random
 import pytest
 
 from tests.property.healing_world import World
-from trizone.autoadmin.health import Health, health
-from trizone.autoadmin.planner import Rules
 from trizone.autoadmin.plans import balance, orders, situation
 from trizone.autoadmin.plans.balance import differs
-from trizone.autoadmin.view import LeaderSeen, View
-from trizone.cluster.topology import MembershipChange, Partition, Topology
+from trizone.autoadmin.plans.health import Health, health
+from trizone.autoadmin.plans.planner import Rules
+from trizone.autoadmin.plans.view import LeaderSeen, View
+from trizone.cluster.catalog.topology import MembershipChange, Partition, Topology
 
 SEEDS = 16
 MUTANT_SEEDS = 12

@@ -10,9 +10,9 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from tests.property.index_world import TOPOLOGY, World
-from trizone.cluster.topology import Topology
-from trizone.storagenode.followers import index_feed, propagation
-from trizone.storagenode.state import change_slices
+from trizone.cluster.catalog.topology import Topology
+from trizone.storagenode.feeds import index_feed, propagation
+from trizone.storagenode.state.changes import slices as change_slices
 
 STEPS = 150
 

@@ -11,13 +11,13 @@ import pytest
 from tests.property.index_world import World
 from tests.property.test_index_propagation import shrink_limits, split_world
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.followers import index_feed, propagation
-from trizone.storagenode.followers.index_feed import FedBatch, FedRow, IndexFeed
-from trizone.storagenode.followers.parent_wait import ParentWait
+from trizone.storagenode.feeds import index_feed, propagation
+from trizone.storagenode.feeds.index_feed import FedBatch, FedRow, IndexFeed
+from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state import index_rows
-from trizone.storagenode.state.change_readers import ChangeReaders
+from trizone.storagenode.state.changes.readers import ChangeReaders
+from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
-from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.index_rows import IndexRows
 
 SEEDS = 60

@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.simulation.simulated_disk import SimulatedDisk
-from trizone.cluster.disk import Disk
+from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import MEMBERSHIP as MEMBERSHIP_ENTRY
 from trizone.replication.messages import Entry

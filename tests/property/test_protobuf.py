@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from trizone.cluster.protobuf import before_bytes, number_field, varint
+from trizone.cluster.net.protobuf import before_bytes, number_field, varint
 from trizone.cluster.wire import storage_pb2
 
 numbers = st.integers(0, 63).flatmap(lambda bits: st.integers(0, (2 << bits) - 1))

@@ -10,7 +10,8 @@ from tests.property.region_world import RegionWorld
 from tests.property.test_regions import STEPS, world
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import Version, readers_of
-from trizone.storagenode.state import regional, regional_reads
+from trizone.storagenode.state import regional
+from trizone.storagenode.state.changes import regional_reads
 from trizone.storagenode.state.items import Items
 
 SEEDS_MAX = 60

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from tests.unit.router_fakes import ManualClock
 from tests.unit.router_http import Client, post
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.router.context import RequestContext
 from trizone.router.gateway import Gateway
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.plan import Immediate, Plan
 from trizone.router.shapes.model import model, targets
 

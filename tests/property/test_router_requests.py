@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 
 from tests.unit.router_fakes import ManualClock
 from tests.unit.router_plans import TABLES, PlanCatalog
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
+from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.gateway import Gateway
-from trizone.router.http_messages import HttpRequest, HttpResponse
-from trizone.router.operations import REGISTRY
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.plan import Call
 from trizone.router.shapes.model import model, targets
 

@@ -15,12 +15,12 @@ from trizone.dynamo import codec
 from trizone.dynamo.table import TableStream
 from trizone.dynamo.values import Item, load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state import streams
-from trizone.storagenode.state.decisions import Propose
-from trizone.storagenode.state.index_commands import encode_read
+from trizone.storagenode.state.changes import streams
+from trizone.storagenode.state.changes.stream_ranges import stream_reader
+from trizone.storagenode.state.changes.streams import begin, read_slice, stream_of, trimmed_before
+from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.stream_ranges import stream_reader
-from trizone.storagenode.state.streams import begin, read_slice, stream_of, trimmed_before
+from trizone.storagenode.state.writes.decisions import Propose
 from trizone.storagenode.storage.memory_store import MemoryStore
 
 STEPS = 200

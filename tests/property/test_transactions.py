@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from tests.unit.partition_samples import Leader, item
 from tests.unit.transaction_samples import MISSING, PRESENT, add, check, delete, finish, prepare, put, transact
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.state.decisions import Answer, Propose
+from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.storage import layout
 
 ITEMS = 3

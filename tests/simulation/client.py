@@ -10,7 +10,7 @@ import orjson
 
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.workloads.client import Reply
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 
 TRIES = 4
 PATIENCE = (0.5, 5.0)

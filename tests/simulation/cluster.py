@@ -25,14 +25,14 @@ from tests.simulation.simulated_network import SimulatedNetwork, SimulatedTransp
 from tests.simulation.simulated_process import Process
 from tests.simulation.simulated_stores import WatchedStores, spoil
 from tests.simulation.trace import Trace
+from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
-from trizone.autoadmin.state import MemoryState
-from trizone.cluster.local_disk import LocalDisk
 from trizone.cluster.objects.memory import MemoryObjectStorage
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.service import Router
 from trizone.storagenode.log.errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode

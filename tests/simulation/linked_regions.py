@@ -11,7 +11,7 @@ from tests.simulation.region_cluster import RegionCluster, RegionsNetwork
 from tests.simulation.shape import Shape
 from tests.simulation.trace import Trace
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.topology import Topology
+from trizone.cluster.catalog.topology import Topology
 
 EAST, WEST, SOUTH = "us-east-1", "eu-west-1", "sa-east-1"
 TABLE = "songs"

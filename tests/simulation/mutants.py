@@ -18,7 +18,7 @@ from unittest.mock import patch
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
 from tests.simulation.shape import Shape
-from trizone.cluster.topology import CatalogUpdate
+from trizone.cluster.catalog.topology import CatalogUpdate
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.replication import following, transitions
@@ -29,7 +29,7 @@ from trizone.replication.leadership import Leadership
 from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
 from trizone.replication.replica import Replica
 from trizone.router.context import RequestContext
-from trizone.storagenode.catalog_follower import CatalogFollower
+from trizone.storagenode.catalog_updates import CatalogFollower
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.flusher import Flusher
@@ -40,7 +40,7 @@ from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.state.partition import Answer, Decision, PartitionMachine
-from trizone.storagenode.state.unwritten_answers import UnwrittenAnswers
+from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import WriteBatch
 
 Mutant: TypeAlias = Callable[[], AbstractContextManager[object]]

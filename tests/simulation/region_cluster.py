@@ -19,8 +19,8 @@ from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.simulated_network import CONNECT_SECONDS, SimulatedNetwork, SimulatedTransport
 from tests.simulation.simulated_process import Process
 from tests.simulation.trace import Trace
+from trizone.cluster.net.transport import TransportError
 from trizone.cluster.settings import ReplicatorSettings
-from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import regions_pb2
 from trizone.replicator.service import Replicator
 

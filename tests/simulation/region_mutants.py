@@ -17,7 +17,7 @@ from trizone.dynamo.regions import Version
 from trizone.replicator.horizon import Horizon
 from trizone.replicator.link import Link, LinkError
 from trizone.replicator.peers import PeerError
-from trizone.storagenode.state import regional_reads
+from trizone.storagenode.state.changes import regional_reads
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.regional import Regional
 

@@ -18,7 +18,7 @@ from random import Random
 
 from tests.simulation.simulated_process import Process, current_process
 from tests.simulation.trace import Trace
-from trizone.cluster.transport import Handlers, Server, Stream, TransportError
+from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
 
 CONNECT_SECONDS = 1.0
 """How long it takes to find out that a machine cannot be reached."""
@@ -340,7 +340,7 @@ class SimulatedServer:
 
 
 class SimulatedTransport:
-    """trizone.cluster.transport.Transport of one life of one process."""
+    """trizone.cluster.net.transport.Transport of one life of one process."""
 
     def __init__(self, network: SimulatedNetwork, machine: str) -> None:
         self._network = network

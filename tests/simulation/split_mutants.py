@@ -16,13 +16,13 @@ from tests.simulation.shape import Shape
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
-from trizone.router.operations import describe_stream
+from trizone.router.apis.streams import describe_stream
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.serving import refusals
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.splits import children
 from trizone.storagenode.splits.release import Release
-from trizone.storagenode.state.deduplication import Deduplication
+from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.storage import layout, range_copy
 
 _SHAPE: Final = Shape(partitions=1, split_pause=SPLIT_PAUSE)

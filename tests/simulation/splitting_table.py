@@ -16,13 +16,13 @@ from tests.simulation.faults.splits import order_split
 from tests.simulation.linked_regions import EAST, PATIENCE, TABLE, LinkedRegions, run
 from tests.simulation.simulated_process import current_process
 from tests.simulation.workloads.streams import StreamReader
-from trizone.cluster.topology import PartitionState
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL
-from trizone.storagenode.followers.propagation import IndexSender
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.index_commands import IndexWriteCommand
+from trizone.storagenode.feeds.propagation import IndexSender
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 
 INDEX = {
     "IndexName": "by-group",

@@ -13,20 +13,20 @@ from tests.simulation.scenarios.storm import Features
 from tests.simulation.shape import TRIMMING, Shape
 from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
-from trizone.storagenode.followers.propagation import IndexSender
+from trizone.storagenode.feeds.propagation import IndexSender
 from trizone.storagenode.log import records
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.manifest import Manifest
-from trizone.storagenode.state import commands
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.in_flight import InFlight
-from trizone.storagenode.state.index_commands import encode_touch
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.snapshot_manifest import Manifest
 
 TRIMS: Final = Shape(partitions=1, settings={**TRIMMING, "log_keep_seconds": 0.5})
 _RESTARTS: Final = {"kill all nodes": 3.0, "power loss everywhere": 3.0, **ELECTIONS}

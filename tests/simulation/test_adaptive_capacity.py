@@ -13,8 +13,8 @@ from bench.heat import keys
 from tests.conformance.support import new_table
 from tests.simulation import cluster as simulated
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.cpu import CpuUse
-from trizone.cluster.splits import split_summary
+from trizone.cluster.catalog.splits import split_summary
+from trizone.cluster.runtime.cpu import CpuUse
 from trizone.dynamo.keys import partition_hash
 from trizone.router.gateway import HttpRequest
 

@@ -19,16 +19,16 @@ from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.autoadmin.catalog import Catalog, Counters, first_change
-from trizone.autoadmin.member import NotLeader
+from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change
+from trizone.autoadmin.consensus.member import NotLeader
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.jobs import JOBS
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
-from trizone.cluster.random_source import SeededRandom
-from trizone.cluster.topology import Topology
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.storagenode.storage import layout
 
 TABLE = "orders"
@@ -37,8 +37,8 @@ DAY_S = 86_400
 
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.followers.reader_loop.TICK_SECONDS", 1.0)
-    monkeypatch.setattr("trizone.storagenode.followers.archive_feed.STALLED_S", 2.0)
+    monkeypatch.setattr("trizone.storagenode.feeds.reader_loop.TICK_SECONDS", 1.0)
+    monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.STALLED_S", 2.0)
     monkeypatch.setattr("trizone.autoadmin.archive.sweep.SWEEP_S", 1.0)
     monkeypatch.setattr("trizone.autoadmin.archive.context.SHORT_GRACE_S", 1.0)
     monkeypatch.setattr("trizone.autoadmin.archive.table_archiver.SETTLE_S", 1.0)
@@ -313,7 +313,7 @@ def test_a_table_and_its_backup_are_in_use_during_a_restore():
 
 
 def test_a_disk_that_is_short_of_space_gives_up_a_backlog_below_the_limit(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.followers.archive_feed.MEASURED_BYTES", 1)
+    monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.MEASURED_BYTES", 1)
 
     async def story(world):
         await world.recover()
@@ -331,7 +331,7 @@ def test_the_jump_in_epochs_of_an_unsafe_recovery_starts_a_new_window(monkeypatc
     async def story(world):
         await world.put("a")
         before = await world.moment()
-        monkeypatch.setattr("trizone.storagenode.followers.archive_feed.AHEAD", 1)
+        monkeypatch.setattr("trizone.storagenode.feeds.archive_feed.AHEAD", 1)
         await next(node for node in world.cluster.nodes if node.leads).crash()
         await asyncio.sleep(5)
         assert (await world.recover())["EarliestRestorableDateTime"] > before
@@ -341,7 +341,7 @@ def test_the_jump_in_epochs_of_an_unsafe_recovery_starts_a_new_window(monkeypatc
 
 def test_an_upload_that_arrives_damaged_is_repeated_and_a_restore_waits_for_its_backup(monkeypatch):
     monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 1)
-    monkeypatch.setattr("trizone.storagenode.state.archive_reads.SLICE_ITEMS", 1)
+    monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 1)
 
     async def story(world):
         async def put(key, data):

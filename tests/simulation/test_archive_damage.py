@@ -16,14 +16,14 @@ from tests.simulation.scenarios.scenario import started
 from tests.simulation.shape import Shape
 from tests.simulation.virtual_loop import run_virtual
 from trizone.autoadmin.archive.writer import TableWriter
+from trizone.cli.cluster_backups.sources import TablePast, backups_of
+from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreUnavailableError
-from trizone.cluster_backups.sources import TablePast, backups_of
-from trizone.cluster_backups.verify import ArchiveCheck
 from trizone.router.backups import restore_job
 
 DAY_S = 86_400
@@ -259,7 +259,7 @@ def test_a_backup_that_the_catalog_forgets_is_never_deleted(monkeypatch):
     async def story(copy, _):
         await copy.back_up()
         ((_, source, items),) = copy.backups.values()
-        monkeypatch.setattr("trizone.autoadmin.record_changes._deleted_backups", lambda *_: {})
+        monkeypatch.setattr("trizone.autoadmin.catalog.record_changes._deleted_backups", lambda *_: {})
         await copy.delete_backup()
         await copy.call("DeleteTable", TableName=TABLE)
         for _ in range(2):

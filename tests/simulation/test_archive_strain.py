@@ -15,6 +15,8 @@ from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
 from trizone.autoadmin.archive.forks import inherited_manifest
 from trizone.autoadmin.archive.writer import TableWriter
+from trizone.cli.cluster_backups.sources import TablePast, backup_choice, backups_of
+from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
 from trizone.cluster.archive.encoding import encode_document
@@ -23,8 +25,6 @@ from trizone.cluster.archive.manifest import TableManifest, TableSnapshot
 from trizone.cluster.archive.records import BACKUPS, Fork
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
-from trizone.cluster_backups.sources import TablePast, backup_choice, backups_of
-from trizone.cluster_backups.verify import ArchiveCheck
 from trizone.dynamo.errors import ApiError
 from trizone.router.backups.other_regions import OtherRegion
 

@@ -12,12 +12,12 @@ from tests.simulation.client import SimulatedClient
 from tests.simulation.cluster import CLUSTER_ID, AutoAdminMember, NodeMember, SimulatedCluster
 from tests.simulation.shape import Shape
 from tests.simulation.virtual_loop import run_virtual
-from trizone.autoadmin import replicated_log
-from trizone.autoadmin.catalog import first_change
-from trizone.autoadmin.member import AdminMember
-from trizone.autoadmin.records import MemberRecord, StateWrite
-from trizone.autoadmin.state import MemoryState
-from trizone.cluster.topology import Topology
+from trizone.autoadmin.catalog.changes import first_change
+from trizone.autoadmin.consensus import replicated_log
+from trizone.autoadmin.consensus.member import AdminMember
+from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
+from trizone.autoadmin.consensus.state import MemoryState
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import members_pb2
 from trizone.dynamo.table import Table
 

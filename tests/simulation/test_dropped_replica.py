@@ -8,7 +8,7 @@ from tests.simulation.scenarios.bank import start
 from tests.simulation.virtual_loop import run_virtual
 from trizone.replication.effects import Effects
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state.transaction_commands import encode_finish
+from trizone.storagenode.state.commands.transactions import encode_finish
 
 
 def test_a_late_flush_does_not_apply_a_commit_whose_prepare_was_discarded():

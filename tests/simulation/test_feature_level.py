@@ -15,8 +15,8 @@ LONG_ENOUGH = SETTLE_SECONDS + 5
 NEWEST = (SUPPORTED_LEVEL, SUPPORTED_LEVEL)
 REPORTERS = {
     "storage node": "trizone.storagenode.admin_session.SUPPORTED_LEVEL",
-    "router": "trizone.cluster.catalog_client.SUPPORTED_LEVEL",
-    "auto-admin": "trizone.autoadmin.gathering.SUPPORTED_LEVEL",
+    "router": "trizone.cluster.clients.catalog.SUPPORTED_LEVEL",
+    "auto-admin": "trizone.autoadmin.consensus.gathering.SUPPORTED_LEVEL",
 }
 
 

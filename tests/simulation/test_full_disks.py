@@ -14,7 +14,7 @@ import pytest
 from tests.simulation.charged_stores import ChargedStores
 from tests.simulation.snapshot_cluster import TABLE, run
 from tests.simulation.test_snapshots import follower, leader
-from trizone.router.http_messages import HttpRequest
+from trizone.router.http.messages import HttpRequest
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 

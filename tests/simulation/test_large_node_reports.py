@@ -6,8 +6,8 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from tests.simulation.snapshot_cluster import run
-from trizone.cluster import convert
-from trizone.cluster.topology import CatalogUpdate
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import CatalogUpdate
 from trizone.cluster.wire import common_pb2
 from trizone.storagenode import replica_reports
 from trizone.storagenode.catalog_copy import CatalogEncoder

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from bench.requests import create_table
+from bench.harness.requests import create_table
 from tests.simulation.checkers.replicas import all_served
 from tests.simulation.leases import Leases
 from tests.simulation.simulated_process import current_process

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from tests.simulation.virtual_loop import run_virtual
 from tests.unit.partition_samples import TABLE
 from trizone.autoadmin.admission.service import Admission
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.dynamo.table import Throughput
 from trizone.storagenode.capacity.reporter import UsageReporter
 

@@ -13,7 +13,7 @@ from tests.simulation.scenarios.overload import KINDS, run_overload
 from tests.simulation.simulated_process import Process
 from tests.simulation.virtual_loop import run_virtual
 from trizone.cluster.requests import executor
-from trizone.router import fair_queue
+from trizone.router.http import fair_queue
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.backlog import Backlog
 

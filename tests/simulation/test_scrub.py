@@ -13,7 +13,7 @@ import pytest
 from tests.simulation.snapshot_cluster import TABLE, SnapshotCluster, run
 from tests.simulation.test_snapshots import follower, leader, replica
 from trizone.dynamo.keys import partition_hash
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -11,13 +11,13 @@ import orjson
 import pytest
 
 from tests.simulation.snapshot_cluster import SnapshotCluster, run
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import SnapshotCorrupt
 from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 MANY = 400
 """Writes that fill many segments: each entry is over 2 KB."""

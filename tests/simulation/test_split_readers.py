@@ -8,9 +8,9 @@ import pytest
 
 from tests.simulation.linked_regions import EAST, TABLE, WEST
 from tests.simulation.splitting_table import ATTRIBUTES, INDEX, STREAM, run_splitting
-from trizone.storagenode.followers import propagation
-from trizone.storagenode.followers.parent_wait import ParentWait
-from trizone.storagenode.state import regional_reads
+from trizone.storagenode.feeds import propagation
+from trizone.storagenode.feeds.parent_wait import ParentWait
+from trizone.storagenode.state.changes import regional_reads
 
 ITEMS = range(40)
 SOON_RETIRED = {"stream_retention": 6.0, "log_keep_seconds": 0.5}

@@ -11,7 +11,7 @@ from tests.conformance.support import new_table
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.shape import Shape
 from tests.simulation.virtual_loop import run_virtual
-from trizone.router.http_messages import HttpRequest
+from trizone.router.http.messages import HttpRequest
 
 
 class Orders:

@@ -16,9 +16,9 @@ from tests.simulation.scenarios.bank import FREE_SECONDS, make_tables
 from tests.simulation.scenarios.scenario import SERVES_AGAIN_SECONDS, Failed, Scenario, StormPlan, run_scenario
 from tests.simulation.shape import draw_shape
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
-from trizone.storagenode.state import transaction_groups
 from trizone.storagenode.state.items import Items
-from trizone.storagenode.state.transactions import Transactions
+from trizone.storagenode.state.transactions import groups as transaction_groups
+from trizone.storagenode.state.transactions.steps import Transactions
 
 BURST, ITEMS = 16, 150
 PLAN = StormPlan(seconds=12, clients=2, think=(0.0, 0.5))

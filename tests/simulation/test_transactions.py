@@ -19,7 +19,7 @@ from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
 from tests.simulation.transaction_mutants import MUTANTS, PLANS, seeds_until_found
 from tests.simulation.virtual_loop import run_virtual
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
-from trizone.router.http_messages import HttpRequest, HttpResponse
+from trizone.router.http.messages import HttpRequest, HttpResponse
 
 MUTANT_SEEDS = range(1, 13)
 QUICK = ("answer_before_the_parts_have_applied", "checks_that_hold_nothing")

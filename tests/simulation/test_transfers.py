@@ -11,7 +11,7 @@ import pytest
 from tests.simulation.client import SimulatedClient
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.router.jobs.runner import TAKEOVER_S
 
 COUNT = 400

@@ -12,7 +12,7 @@ from tests.simulation.linked_regions import EAST, WEST
 from tests.simulation.linked_regions import run as run_regions
 from tests.simulation.scenarios.scenario import started
 from tests.simulation.snapshot_cluster import TABLE, run
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 
 KEYS = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],

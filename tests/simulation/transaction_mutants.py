@@ -12,17 +12,17 @@ from trizone.cluster import ledger
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.settlement import finish_calls
 from trizone.cluster.wire import storage_pb2
+from trizone.router.apis.dynamodb import transact_write_items
 from trizone.router.context import RequestContext
-from trizone.router.operations import transact_write_items
 from trizone.router.transactions import reads as transaction_reads
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import Part, Read, judge_reads
-from trizone.storagenode.state.multi_writes import MultiWrites
+from trizone.storagenode.state.commands.transactions import OnCommit
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.transaction_commands import OnCommit
-from trizone.storagenode.state.transaction_marks import Mark, Marks
-from trizone.storagenode.state.transaction_tokens import Tokens
-from trizone.storagenode.state.transactions import Transactions
+from trizone.storagenode.state.transactions.marks import Mark, Marks
+from trizone.storagenode.state.transactions.steps import Transactions
+from trizone.storagenode.state.transactions.tokens import Tokens
+from trizone.storagenode.state.writes.multi_writes import MultiWrites
 
 MUTANTS: dict[str, Callable[[], AbstractContextManager[None]]] = {}
 

@@ -18,7 +18,7 @@ from tests.simulation.simulated_network import SimulatedStream
 from trizone.cluster.requests import lane
 from trizone.dynamo import codec
 from trizone.router.gateway import Gateway
-from trizone.router.http_connection import HttpConnection
+from trizone.router.http.connection import HttpConnection
 from trizone.storagenode.state.partition import PartitionMachine
 
 MEGABYTE = 1e6

@@ -8,8 +8,9 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("dynamo", "replication", "cluster", "router", "storagenode", "autoadmin", "replicator", "trizone")
-GENERATED = "cluster/wire/"
+PACKAGES = ("router", "storagenode", "autoadmin", "trizone")
+"""The top-level folders of the source."""
+GENERATED = "trizone/cluster/wire/"
 
 
 @cache
@@ -34,6 +35,12 @@ def python_files(*folders: str) -> tuple[str, ...]:
 def tree(path: str) -> ast.Module:
     """The syntax tree of a file."""
     return ast.parse((ROOT / path).read_text(encoding="utf-8"), filename=path)
+
+
+def module_of(path: str) -> str:
+    """The import name of a source file."""
+    name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+    return name if path.startswith("trizone/") else f"trizone.{name}"
 
 
 def imported_modules(module: ast.Module) -> set[str]:

@@ -1,14 +1,14 @@
-"""docs/compatibility.md says of each operation what the router does with it."""
+"""docs/using/compatibility.md says of each operation what the router does with it."""
 
 from __future__ import annotations
 
 import re
 
 from tests.tidy.sources import ROOT
-from trizone.router.operations import REGISTRY
+from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.shapes.model import model
 
-PAGE = (ROOT / "docs" / "compatibility.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/using/compatibility.md").read_text(encoding="utf-8")
 ROW = re.compile(r"^\| ([A-Z]\w+) \| (done|not implemented) \|", re.MULTILINE)
 COUNT = re.compile(r"^### DynamoDB.*: (\d+)$", re.MULTILINE)
 

@@ -151,7 +151,7 @@ def test_systemd_takes_the_unit(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("tool", "made"),
     [
-        ("configuration.py", "docs/configuration.md"),
+        ("configuration.py", "docs/running/configuration.md"),
         ("kubernetes_rules.py", "deploy/kubernetes/monitoring.yaml"),
     ],
 )

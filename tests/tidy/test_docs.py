@@ -79,8 +79,8 @@ def test_only_prose_counts_as_too_wide() -> None:
 
 
 def test_every_decision_is_listed_with_its_title() -> None:
-    records = sorted((ROOT / "docs/decisions").glob("[0-9]*.md"))
-    index = _read("docs/decisions/README.md")
+    records = sorted((ROOT / "docs/developing/decisions").glob("[0-9]*.md"))
+    index = _read("docs/developing/decisions/README.md")
     titles = [(HEADING.findall(record.read_text(encoding="utf-8"))[0], record.name) for record in records]
     assert re.findall(r"^- \[(.*)\]\((.*)\)$", index, re.MULTILINE) == titles
     numbers = sorted([record.name[:4] for record in records] + re.findall(r"(\d{4}) is unused", index))
@@ -88,5 +88,5 @@ def test_every_decision_is_listed_with_its_title() -> None:
 
 
 def test_the_readme_links_every_page() -> None:
-    pages = {page for page in DOCS if page.startswith("docs/") and not page.startswith("docs/decisions/0")}
+    pages = {page for page in DOCS if page.startswith("docs/") and not page.startswith("docs/developing/decisions/0")}
     assert pages <= set(LINK.findall(_read("README.md")))

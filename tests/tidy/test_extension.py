@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 HEADERS = Path(sysconfig.get_path("include"))
-SOURCE = Path(__file__).parents[2] / "dynamo" / "_item_scan.c"
+SOURCE = Path(__file__).parents[2] / "trizone" / "dynamo" / "_item_scan.c"
 
 
 @pytest.mark.skipif(not shutil.which("cc") or not (HEADERS / "Python.h").exists(), reason="needs cc and Python.h")

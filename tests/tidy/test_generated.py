@@ -23,9 +23,9 @@ def test_wire_is_fresh(tmp_path: Path) -> None:
     subprocess.run([ROOT / "tools" / "proto", tmp_path], check=True)
     fresh = _generated(tmp_path / "trizone" / "cluster" / "wire")
     assert fresh
-    committed = _generated(ROOT / "cluster" / "wire")
+    committed = _generated(ROOT / "trizone/cluster/wire")
     stale = sorted(name for name in fresh | committed if fresh.get(name) != committed.get(name))
-    assert not stale, "`make proto` brings cluster/wire up to date"
+    assert not stale, "`make proto` brings trizone/cluster/wire up to date"
 
 
 def test_wire_holds_generated_code_and_proto_holds_contracts_only() -> None:

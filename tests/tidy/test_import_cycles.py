@@ -3,12 +3,7 @@
 import ast
 from graphlib import CycleError, TopologicalSorter
 
-from tests.tidy.sources import PACKAGES, python_files, tree
-
-
-def module_of(path):
-    name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-    return name if path.startswith("trizone/") else f"trizone.{name}"
+from tests.tidy.sources import PACKAGES, module_of, python_files, tree
 
 
 def imports_of(source, modules):

@@ -3,183 +3,97 @@
 from __future__ import annotations
 
 import ast
+import re
 import sys
+from pathlib import PurePosixPath
 
 import pytest
 
-from tests.tidy.sources import PACKAGES, imported_modules, python_files, tree
+from tests.tidy.sources import PACKAGES, imported_modules, module_of, python_files, tree
 
 SERVICES = {"router", "storagenode", "autoadmin", "replicator"}
+BASE = {"dynamo", "replication", "cluster"}
+LIBRARIES = {"google", "msgspec", "orjson", "prometheus_client"}
 
-# What each package may import besides the standard library and itself.
+# What each package may import besides the standard library and itself. `trizone` is all that has no row of its own.
 MAY_IMPORT = {
     "dynamo": {"isal", "msgspec", "orjson"},
     "replication": {"msgspec"},
-    "cluster": {
-        "lmdb",
-        "obstore",
-        "isal",
-        *(
-            "dynamo",
-            "replication",
-            "cryptography",
-            "grpc",
-            "google",
-            "msgspec",
-            "orjson",
-            "prometheus_client",
-            "uvloop",
-        ),
-    },
-    "router": {
-        "amazon",
-        "backports",
-        "compression",
-        "dynamo",
-        "cluster",
-        "google",
-        "httptools",
-        "isal",
-        "lark",
-        "msgspec",
-        "orjson",
-        "prometheus_client",
-        "uvloop",
-    },
-    "storagenode": {"dynamo", "replication", "cluster", "google", "lmdb", "msgspec", "orjson", "prometheus_client"},
-    "autoadmin": {"dynamo", "replication", "cluster", "google", "lmdb", "msgspec", "orjson", "prometheus_client"},
-    "replicator": {"dynamo", "cluster", "google", "msgspec", "orjson", "prometheus_client"},
+    "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "isal", "lmdb", "obstore", "uvloop"},
+    "formats": {"dynamo", "cluster", "amazon", "backports", "compression", "isal", "msgspec", "orjson"},
+    "router": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
+    "storagenode": {*BASE, *LIBRARIES, "lmdb"},
+    "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
+    "replicator": {"dynamo", "cluster", *LIBRARIES},
     "trizone": {
-        *PACKAGES,
-        *("cryptography", "google", "msgspec", "orjson", "boto3", "botocore", "pytest", "uvloop"),
+        *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
         *("fastapi", "nicegui", "starlette", "uvicorn"),
     },
+}
+
+# A package's folders, lowest first. Each may import only earlier ones, and the modules at the top of its package.
+LAYERS = {
+    "cluster": "wire runtime catalog security objects archive net clients monitoring faults requests",
+    "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access apis "
+    "admin faults",
+    "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
+    "autoadmin": "catalog consensus plans admission archive calls splits",
+    "trizone": "local client launcher scenario cli console",
 }
 
 # Libraries that may be named in these files only.
 ONLY_IN = {
     "lmdb": (
-        "cluster/lmdb_build.py",
+        "trizone/cluster/runtime/lmdb_build.py",
         "storagenode/storage/lmdb_store.py",
         "storagenode/storage/lmdb_environment.py",
-        "autoadmin/state.py",
+        "autoadmin/consensus/state.py",
     ),
-    "grpc": ("cluster/grpc_transport.py", "cluster/grpc_security.py"),
-    "cryptography": ("cluster/sealing.py", "cluster/tls.py", "trizone/certificates.py"),
+    "grpc": ("trizone/cluster/net/grpc_transport.py", "trizone/cluster/net/grpc_security.py"),
+    "cryptography": (
+        "trizone/cluster/security/secrets.py",
+        "trizone/cluster/security/tls.py",
+        "trizone/local/certificates.py",
+    ),
     "lark": tuple(f"router/partiql/{name}.py" for name in ("build", "faults", "grammar", "terms")),
-    "obstore": ("cluster/objects/s3.py",),
-    "amazon": ("router/formats/ion_parser.py", "router/formats/ion_rows.py", "router/formats/ion_symbols.py"),
-    "httptools": ("router/http_connection.py",),
+    "obstore": ("trizone/cluster/objects/s3.py",),
+    "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
+    "httptools": ("router/http/connection.py",),
     "isal": (
-        "cluster/archive/encoding.py",
-        "dynamo/checksum.py",
-        "router/content_coding.py",
-        "router/formats/streams.py",
+        "trizone/cluster/archive/encoding.py",
+        "trizone/dynamo/checksum.py",
+        "router/http/content_coding.py",
+        "trizone/formats/streams.py",
         "router/transfers/export_writer.py",
     ),
     "boto3": ("trizone/in_process.py", "trizone/pytest_plugin.py"),
     "pytest": ("trizone/pytest_plugin.py",),
 }
 
-PURE = (
-    "trizone/console/model/",
-    "dynamo/",
-    "replication/",
-    "cluster/access.py",
-    "cluster/archive/manifest.py",
-    "cluster/archive/records.py",
-    "autoadmin/archive/needs.py",
-    "cluster/ids.py",
-    "cluster/load.py",
-    "cluster/throttling.py",
-    "autoadmin/admission/budgets.py",
-    "autoadmin/admission/consumption.py",
-    "autoadmin/admission/loads.py",
-    "autoadmin/admission/sketches.py",
-    "cluster/topology.py",
-    "cluster/key_range.py",
-    "cluster/partition_record.py",
-    "cluster/requests/partition_map.py",
-    "cluster/ledger.py",
-    "cluster/settlement.py",
-    "cluster/convert.py",
-    "cluster/requests/call.py",
-    "cluster/requests/routing.py",
-    "router/access/sigv4.py",
-    "router/access/authorization.py",
-    "router/asks.py",
-    "router/limits.py",
-    "router/shapes/validation.py",
-    "router/shapes/rules.py",
-    "router/tables/table_checks.py",
-    "router/tables/table_description.py",
-    "router/tables/index_checks.py",
-    "router/tables/index_definitions.py",
-    "router/tables/index_description.py",
-    "router/tables/index_updates.py",
-    "router/tables/description_parts.py",
-    "router/reads/read_target.py",
-    "router/consumed.py",
-    "router/plan.py",
-    "router/transactions/requests.py",
-    "router/reads/pages.py",
-    "router/partiql/",
-    "autoadmin/actions.py",
-    "autoadmin/catalog.py",
-    "autoadmin/health.py",
-    "autoadmin/jobs.py",
-    "autoadmin/record_changes.py",
-    "autoadmin/scaling.py",
-    "autoadmin/splits/heat.py",
-    "autoadmin/splits/orders.py",
-    "autoadmin/splits/outcomes.py",
-    "autoadmin/splits/triggers.py",
-    "autoadmin/user_changes.py",
-    "autoadmin/membership.py",
-    "autoadmin/performing.py",
-    "autoadmin/planner.py",
-    "autoadmin/summary.py",
-    "autoadmin/plans/",
-    "autoadmin/view.py",
-    "storagenode/state/partition.py",
-    "storagenode/state/commands.py",
-    "storagenode/state/writes.py",
-    "storagenode/state/writes_command.py",
-    "storagenode/state/write_results.py",
-    "storagenode/state/multi_writes.py",
-    "storagenode/state/items.py",
-    "storagenode/state/in_flight.py",
-    "storagenode/state/deduplication.py",
-    "cluster/requests/writes.py",
-    "storagenode/state/operation_ids.py",
-    "storagenode/state/query.py",
-    "storagenode/state/indexes.py",
-    "storagenode/state/index_commands.py",
-    "storagenode/followers/index_feed.py",
-    "storagenode/state/index_rows.py",
-    "storagenode/state/change_readers.py",
-    "storagenode/state/transactions.py",
-    "storagenode/state/transaction_commands.py",
-    "storagenode/state/transaction_marks.py",
-    "storagenode/state/transaction_tokens.py",
-    "storagenode/state/applying.py",
-    "storagenode/state/decisions.py",
-    "storagenode/state/streams.py",
-    "storagenode/capacity/buckets.py",
-    "storagenode/capacity/gate.py",
-    "storagenode/capacity/meter.py",
-    "storagenode/capacity/meters.py",
-    "storagenode/capacity/sampling.py",
-    "storagenode/capacity/usage.py",
-    "storagenode/storage/store.py",
-    "storagenode/storage/layout.py",
-    "autoadmin/catalog.py",
-    "autoadmin/view.py",
-    "autoadmin/actions.py",
-    "autoadmin/planner.py",
-    "autoadmin/summary.py",
-    "autoadmin/plans/",
-)
+# Pure folders, each with the modules that are its shell. Elsewhere a module is pure if its docstring says "Pure".
+PURE = {
+    "autoadmin/admission": "policy",
+    "autoadmin/catalog": "",
+    "autoadmin/plans": "",
+    "autoadmin/splits": "service",
+    "router/access": "credentials credentials_file guard policy_watch",
+    "router/http": "connection request_queue server",
+    "router/items": "",
+    "router/partiql": "",
+    "router/reads": "index_wait",
+    "router/shapes": "",
+    "router/streams": "",
+    "router/tables": "encryption",
+    "router/transactions": "coordinator keep_alive",
+    "storagenode/capacity": "reporter",
+    "storagenode/state": "",
+    "trizone/cluster/archive": "folder",
+    "trizone/cluster/catalog": "",
+    "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
+    "trizone/console/model": "",
+    "trizone/dynamo": "",
+    "trizone/replication": "",
+}
 
 IMPURE_MODULES = {
     "asyncio", "concurrent", "ctypes", "fcntl", "glob", "grpc", "http", "io",
@@ -192,17 +106,20 @@ CALENDAR_READS = {"now", "utcnow", "today"}
 
 
 def _is_pure(path: str) -> bool:
-    return any(path == place or (place.endswith("/") and path.startswith(place)) for place in PURE)
+    file = PurePosixPath(path)
+    if any(file.is_relative_to(folder) and file.stem not in shell.split() for folder, shell in PURE.items()):
+        return True
+    return bool(re.search(r"\bPure\b", ast.get_docstring(tree(path)) or ""))
 
 
 def _top_levels(path: str) -> set[str]:
-    return {_package_of(name) for name in imported_modules(tree(path))}
+    return {_place(name)[0] for name in imported_modules(tree(path))}
 
 
-def _package_of(module: str) -> str:
-    """The library or the top folder of the repository that holds a module."""
-    first, second, *_ = [*module.split("."), ""]
-    return second if first == "trizone" and second in PACKAGES else first
+def _place(module: str) -> tuple[str, str]:
+    """A module's library or row of `MAY_IMPORT`, and the next part of its name."""
+    first, second, third, *_ = [*module.split("."), "", ""]
+    return (second, third) if first == "trizone" and second in MAY_IMPORT else (first, second)
 
 
 def test_our_packages_are_imported_through_trizone_only() -> None:
@@ -213,11 +130,24 @@ def test_our_packages_are_imported_through_trizone_only() -> None:
     ]
 
 
-@pytest.mark.parametrize("package", PACKAGES)
+@pytest.mark.parametrize("package", MAY_IMPORT)
 def test_a_package_imports_only_what_its_row_allows(package: str) -> None:
     allowed = MAY_IMPORT[package] | {package} | set(sys.stdlib_module_names)
-    strangers = {path: odd for path in python_files(package) if (odd := _top_levels(path) - allowed)}
-    assert not strangers
+    own = [path for path in python_files(*PACKAGES) if _place(module_of(path))[0] == package]
+    assert own
+    assert not {path: odd for path in own if (odd := _top_levels(path) - allowed)}
+
+
+@pytest.mark.parametrize("package", LAYERS)
+def test_a_folder_imports_only_lower_folders(package: str) -> None:
+    layers, upward = LAYERS[package].split(), []
+    for path in python_files(*PACKAGES):
+        own, folder = _place(module_of(path))
+        if own == package and f"/{folder}/" in path:
+            assert folder in layers, "Give the folder a place in LAYERS."
+            higher = {(package, each) for each in layers[layers.index(folder) + 1 :]}
+            upward += [(path, name) for name in imported_modules(tree(path)) if _place(name) in higher]
+    assert not upward
 
 
 def test_services_never_import_each_other() -> None:
@@ -274,7 +204,7 @@ def test_the_search_for_doors_finds_them(source: str, doors: set[str], monkeypat
     assert _doors("any.py") == doors
 
 
-CLOCK_READERS = ("cluster/clock.py", "cluster/cpu.py", "trizone/")
+CLOCK_READERS = ("trizone/cluster/runtime/clock.py", "trizone/cluster/runtime/cpu.py")
 CHANCE = {
     "random.random",
     "random.randint",
@@ -289,7 +219,7 @@ def test_nothing_in_the_services_reads_a_clock_or_rolls_a_die_of_its_own() -> No
     users = {
         path: found
         for path in python_files(*PACKAGES)
-        if not path.startswith(CLOCK_READERS) and (found := _clock_and_chance(path))
+        if path not in CLOCK_READERS and _place(module_of(path))[0] != "trizone" and (found := _clock_and_chance(path))
     }
     assert not users
 

@@ -59,9 +59,9 @@ def test_no_file_refers_to_anything_outside_the_repository() -> None:
     ("text", "expected"),
     [
         ("# see notes.md", ["notes.md"]),
-        ("# see docs/architecture.md and https://example.com/notes.md", []),
+        ("# see docs/developing/architecture.md and https://example.com/notes.md", []),
         ("# see ../../notes/plan.txt", ["../../notes/plan.txt"]),
-        ("# see ../docs/architecture.md", []),
+        ("# see ../docs/developing/architecture.md", []),
         ("# as planned (notes §5)", ["§5"]),
         ("# Raft §5.4.2 and RFC 9110 §12", []),
         ('"""Cases 3 and 4."""', ["Cases 3"]),

@@ -1,4 +1,4 @@
-"""Background work starts through `cluster/tasks.py`, so that no task ends unnoticed."""
+"""Background work starts through `trizone/cluster/runtime/tasks.py`, so that no task ends unnoticed."""
 
 from __future__ import annotations
 
@@ -8,26 +8,26 @@ from tests.tidy.sources import PACKAGES, ROOT, python_files, tree
 
 BARE = ("create_task", "ensure_future")
 ALLOWED = {
-    "cluster/tasks.py": "*",
+    "trizone/cluster/runtime/tasks.py": "*",
     # Request paths: the task serves one request or connection, and reports its errors there.
-    "cluster/catalog_client.py": "confirm",
-    "cluster/grpc_transport.py": "start",
-    "cluster/listener.py": "*",
-    "cluster/local_streams.py": "*",
-    "cluster/memory_transport.py": "*",
-    "cluster/requests/executor.py": "*",
-    "cluster/requests/lane.py": "*",
-    "cluster/sender.py": "*",
+    "trizone/cluster/clients/catalog.py": "confirm",
+    "trizone/cluster/net/grpc_transport.py": "start",
+    "trizone/cluster/net/listener.py": "*",
+    "trizone/cluster/net/local_streams.py": "*",
+    "trizone/cluster/net/memory_transport.py": "*",
+    "trizone/cluster/requests/executor.py": "*",
+    "trizone/cluster/requests/lane.py": "*",
+    "trizone/cluster/net/sender.py": "*",
     "router/gateway.py": "*",
     "router/reads/index_wait.py": "*",
-    "router/status_page.py": "*",
+    "router/admin/status_page.py": "*",
     # A program waits for the first of several things, such as its service and a signal.
-    "cluster/process.py": "until_stopped",
+    "trizone/cluster/process.py": "until_stopped",
     "router/__main__.py": "_unless",
     "storagenode/__main__.py": "serve _started",
-    "trizone/launcher.py": "run serve _start_up",
-    "trizone/regions.py": "_run",
-    "trizone/supervisor.py": "*",
+    "trizone/launcher/launcher.py": "run serve _start_up",
+    "trizone/launcher/regions.py": "_run",
+    "trizone/launcher/supervisor.py": "*",
 }
 """The functions of each file that may start a task themselves."""
 
@@ -51,7 +51,7 @@ def test_only_listed_functions_start_bare_tasks() -> None:
         for path, names in found.items()
         if ALLOWED.get(path) != "*" and (extra := names - set(ALLOWED.get(path, "").split()))
     }
-    assert not unlisted, "Use Tasks.essential, Tasks.restarting or start from cluster/tasks.py."
+    assert not unlisted, "Use Tasks.essential, Tasks.restarting or start from trizone/cluster/runtime/tasks.py."
     assert not ALLOWED.keys() - found.keys(), "These files start no task any more: take them off the list."
 
 

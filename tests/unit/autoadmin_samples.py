@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from trizone.autoadmin.catalog import Catalog, Counters, first_change, with_new_table, with_node
-from trizone.autoadmin.planner import Leaders, place_tables
-from trizone.cluster.topology import NodePlace, Topology
+from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change, with_new_table, with_node
+from trizone.autoadmin.plans.planner import Leaders, place_tables
+from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.table import KeySchema, Table
 

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from tests.unit.autoadmin_samples import create, sample_catalog, sample_table
-from trizone.autoadmin.actions import ChangePartitions, PreferLeader, Step
-from trizone.autoadmin.catalog import with_active_tables
-from trizone.autoadmin.membership import with_draining, with_steps
-from trizone.autoadmin.planner import Leaders, Rules, plan
-from trizone.autoadmin.view import View
-from trizone.cluster.topology import NodePlace, Partition
+from trizone.autoadmin.catalog.actions import ChangePartitions, PreferLeader, Step
+from trizone.autoadmin.catalog.changes import with_active_tables
+from trizone.autoadmin.catalog.membership import with_draining, with_steps
+from trizone.autoadmin.plans.planner import Leaders, Rules, plan
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.topology import NodePlace, Partition
 from trizone.cluster.wire import common_pb2, node_pb2
 
 RULES = Rules(replace_after=20.0, rebuilds_at_once=2)

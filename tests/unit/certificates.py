@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from trizone.certificates import Pair, new_authority, new_certificate, now, write_pair
-from trizone.cluster.grpc_security import Security
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.tls import TlsCredentials, TlsFiles
+from trizone.cluster.net.grpc_security import Security
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.security.tls import TlsCredentials, TlsFiles
+from trizone.local.certificates import Pair, new_authority, new_certificate, now, write_pair
 
 CLUSTER = "a-cluster"
 

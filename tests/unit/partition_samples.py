@@ -14,7 +14,7 @@ from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Index, KeySchema, Table, encode_table
 from trizone.dynamo.values import AttributeValue, Item, dump, load
 from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
-from trizone.storagenode.state import commands
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store

@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
 from trizone.cluster.key_range import KeyRange
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Stream
 from trizone.cluster.requests.writes import single_requests
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace, Topology
-from trizone.cluster.transport import Handlers, Stream
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.table import KeySchema, Table
 

@@ -10,10 +10,10 @@ from typing import Any, cast
 import orjson
 
 from tests.unit.router_fakes import ManualClock
-from trizone.router.http import HttpServer
-from trizone.router.http_bodies import inflate_request
-from trizone.router.http_connection import HttpConnection
-from trizone.router.http_messages import HttpRequest, HttpResponse, Respond
+from trizone.router.http.bodies import inflate_request
+from trizone.router.http.connection import HttpConnection
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.router.http.server import HttpServer
 
 
 @dataclass

@@ -9,16 +9,16 @@ import orjson
 import pytest
 
 from tests.unit.router_fakes import CLUSTER, MIDDLE, ONES, ZERO, ManualClock, partition, table
-from trizone.cluster.conflict import Conflict
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.random_source import SeededRandom
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
+from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.catalog import table_name
 from trizone.router.context import RequestContext
-from trizone.router.operations import REGISTRY
 from trizone.router.plan import Call, carry_out
 
 INVALID = "One or more parameter values were invalid: "

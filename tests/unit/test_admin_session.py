@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from tests.unit.router_fakes import ManualClock
-from trizone.cluster.clock import Clock
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.transport import Handlers, Stream
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Stream
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import node_pb2
 from trizone.storagenode.admin_session import METHOD, WHOLE_INTERVALS, AdminSession
 from trizone.storagenode.local_catalog import LocalCatalog

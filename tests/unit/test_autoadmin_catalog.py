@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from tests.unit.autoadmin_samples import create, nodes, sample_catalog, sample_table
-from trizone.autoadmin import catalog as changes
-from trizone.autoadmin.catalog import ADOPTED_ID_GAP, Catalog, CatalogChange
-from trizone.cluster.topology import PartitionState
+from trizone.autoadmin.catalog import changes
+from trizone.autoadmin.catalog.changes import ADOPTED_ID_GAP, Catalog, CatalogChange
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, Table, TableStream, Throughput
 

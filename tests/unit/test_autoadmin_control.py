@@ -10,9 +10,9 @@ import pytest
 
 from tests.integration.autoadmin_world import ManualClock
 from tests.unit.autoadmin_samples import CLUSTER
-from trizone.autoadmin.catalog import Catalog, CatalogChange, first_change
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, first_change
+from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control
-from trizone.autoadmin.member import AdminMember, LeadershipLost, NotLeader
 from trizone.dynamo.errors import ApiError, resource_in_use
 
 

@@ -9,8 +9,15 @@ import pytest
 
 from tests.unit.autoadmin_samples import nodes
 from tests.unit.autoadmin_scene import LAST_REPORT, LOST, RULES, Scene
-from trizone.autoadmin.actions import AddReplica, AdoptMembers, ChangeLeaving, ReleaseReplicas, Step, TakeVersion
-from trizone.cluster.topology import DropOrder, MembershipChange, NodePlace, ReplicaPlace
+from trizone.autoadmin.catalog.actions import (
+    AddReplica,
+    AdoptMembers,
+    ChangeLeaving,
+    ReleaseReplicas,
+    Step,
+    TakeVersion,
+)
+from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, ReplicaPlace
 
 TWO_MORE_IN_C = [NodePlace(20 + n, f"c{n}", "us-east-1", "c", f"127.0.0.1:{20 + n}") for n in range(2)]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from trizone.autoadmin.founding import Join, MemberInfo, founding, join, next_change
+from trizone.autoadmin.consensus.founding import Join, MemberInfo, founding, join, next_change
 from trizone.replication.changes import AddLearner, Promote, RemoveLearner, changed, left
 from trizone.replication.membership import UNKNOWN, Member, Membership
 

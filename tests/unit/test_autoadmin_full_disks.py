@@ -6,10 +6,10 @@ import pytest
 
 from tests.unit.autoadmin_samples import nodes
 from tests.unit.autoadmin_scene import LOST, Scene
-from trizone.autoadmin.actions import AddReplica, ChangeLeaving
-from trizone.autoadmin.catalog import with_node
-from trizone.autoadmin.planner import Rules
-from trizone.cluster.topology import NodePlace
+from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving
+from trizone.autoadmin.catalog.changes import with_node
+from trizone.autoadmin.plans.planner import Rules
+from trizone.cluster.catalog.topology import NodePlace
 
 
 def fill(scene, *full):

@@ -2,7 +2,7 @@
 
 import math
 
-from trizone.autoadmin.actions import ActivateIndexes, ActivateTables
+from trizone.autoadmin.catalog.actions import ActivateIndexes, ActivateTables
 from trizone.autoadmin.index_delay import IndexDelay
 
 TABLES = ActivateTables((1, 1), frozenset({9}))

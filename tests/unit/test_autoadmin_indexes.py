@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from tests.unit.autoadmin_samples import CLUSTER, create, nodes, sample_catalog, sample_table
-from trizone.autoadmin import catalog as changes
-from trizone.autoadmin.actions import ActivateIndexes, ActivateTables
-from trizone.autoadmin.catalog import Catalog
-from trizone.autoadmin.planner import place_tables, plan
-from trizone.autoadmin.view import View
-from trizone.cluster.topology import PartitionState
+from trizone.autoadmin.catalog import changes
+from trizone.autoadmin.catalog.actions import ActivateIndexes, ActivateTables
+from trizone.autoadmin.catalog.changes import Catalog
+from trizone.autoadmin.plans.planner import place_tables, plan
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, Table

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from tests.unit.autoadmin_samples import CLUSTER
-from trizone.autoadmin.catalog import Catalog, CatalogChange, Counters, first_change, with_node
-from trizone.autoadmin.records import MemberRecord, StateWrite, StoredState
-from trizone.autoadmin.replicated_log import KEPT_ENTRIES, SAVE_ENTRIES, ReplicatedLog
-from trizone.autoadmin.state import LmdbState, MemoryState
-from trizone.cluster.executor import ThreadExecutor
-from trizone.cluster.topology import NodePlace, Topology
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change, with_node
+from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, StoredState
+from trizone.autoadmin.consensus.replicated_log import KEPT_ENTRIES, SAVE_ENTRIES, ReplicatedLog
+from trizone.autoadmin.consensus.state import LmdbState, MemoryState
+from trizone.cluster.catalog.topology import NodePlace, Topology
+from trizone.cluster.runtime.executor import ThreadExecutor
 from trizone.replication.changes import AddLearner, changed
 from trizone.replication.effects import Covered, HardState
 from trizone.replication.membership import Member, Membership
@@ -161,7 +161,7 @@ def _replayed(stored: StoredState, made: list[CatalogChange]) -> object:
 
 
 async def test_trimming_keeps_who_votes(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trizone.autoadmin.replicated_log.KEPT_ENTRIES", 1)
+    monkeypatch.setattr("trizone.autoadmin.consensus.replicated_log.KEPT_ENTRIES", 1)
     later = changed(VOTERS, AddLearner(Member(8, 8)))
     running.log.append([Entry(1, 1, later.encode(), MEMBERSHIP), *entries(2, SAVE_ENTRIES + 5)])
     assert await running.log.flushed()

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.autoadmin_samples import create, nodes, report, sample_catalog, sample_table
-from trizone.autoadmin.catalog import Catalog, with_node
-from trizone.autoadmin.membership import with_draining, without_nodes
-from trizone.autoadmin.nodes import NodeRequestRefused, check_drain, check_removal, find
+from trizone.autoadmin.calls.nodes import NodeRequestRefused, check_drain, check_removal, find
+from trizone.autoadmin.catalog.changes import Catalog, with_node
+from trizone.autoadmin.catalog.membership import with_draining, without_nodes
 from trizone.autoadmin.plans.situation import Rules, Situation
-from trizone.autoadmin.summary import summary
-from trizone.autoadmin.view import SILENT_SECONDS, View
-from trizone.cluster.topology import DropOrder, NodePlace
+from trizone.autoadmin.plans.summary import summary
+from trizone.autoadmin.plans.view import SILENT_SECONDS, View
+from trizone.cluster.catalog.topology import DropOrder, NodePlace
 from trizone.cluster.wire import common_pb2, node_pb2
 
 

@@ -10,11 +10,11 @@ import pytest
 
 from tests.integration.autoadmin_world import ManualClock
 from tests.unit.autoadmin_samples import CLUSTER
-from trizone.autoadmin import peers as module
-from trizone.autoadmin.peers import METHOD, Peer, PeerHost
-from trizone.autoadmin.wire import put_answer
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.transport import Handlers
+from trizone.autoadmin.consensus import peers as module
+from trizone.autoadmin.consensus.peers import METHOD, Peer, PeerHost
+from trizone.autoadmin.consensus.wire import put_answer
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.net.transport import Handlers
 from trizone.cluster.wire import members_pb2
 from trizone.replication.effects import Fetch
 from trizone.replication.messages import Append, AppendReply, Entry, Message

@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.unit.autoadmin_samples import create, nodes, report, sample_catalog, sample_table
-from trizone.autoadmin.actions import ActivateTables, ForgetReplicas
-from trizone.autoadmin.catalog import Catalog, with_active_tables, without_table
-from trizone.autoadmin.planner import Leaders, partition_count, place_table, place_tables, plan
+from trizone.autoadmin.catalog.actions import ActivateTables, ForgetReplicas
+from trizone.autoadmin.catalog.changes import Catalog, with_active_tables, without_table
+from trizone.autoadmin.plans.planner import Leaders, partition_count, place_table, place_tables, plan
 from trizone.autoadmin.plans.room import absent_nodes
-from trizone.autoadmin.view import SILENT_SECONDS, View
+from trizone.autoadmin.plans.view import SILENT_SECONDS, View
 from trizone.cluster.configuration import with_values
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.errors import ApiError

@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.autoadmin_samples import nodes
 from tests.unit.autoadmin_scene import LAST_REPORT, LOST, RULES, Scene
-from trizone.autoadmin.actions import (
+from trizone.autoadmin.catalog.actions import (
     AddReplica,
     AdoptMembers,
     ChangeLeaving,
@@ -18,13 +18,13 @@ from trizone.autoadmin.actions import (
     RemoveNodes,
     TakeVersion,
 )
-from trizone.autoadmin.catalog import Catalog, with_node, without_table
-from trizone.autoadmin.health import TAKEN_OVER_SECONDS
-from trizone.autoadmin.membership import with_draining
-from trizone.autoadmin.performing import perform
-from trizone.autoadmin.planner import plan
-from trizone.autoadmin.view import DEAF_SECONDS
-from trizone.cluster.topology import DropOrder, MembershipChange, NodePlace, Partition
+from trizone.autoadmin.catalog.changes import Catalog, with_node, without_table
+from trizone.autoadmin.catalog.membership import with_draining
+from trizone.autoadmin.plans.health import TAKEN_OVER_SECONDS
+from trizone.autoadmin.plans.performing import perform
+from trizone.autoadmin.plans.planner import plan
+from trizone.autoadmin.plans.view import DEAF_SECONDS
+from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, Partition
 from trizone.cluster.wire import common_pb2, node_pb2
 
 

@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.autoadmin_samples import create, nodes, sample_catalog, sample_table
-from trizone.autoadmin.catalog import with_active_tables, without_table
+from trizone.autoadmin.catalog.changes import with_active_tables, without_table
 from trizone.autoadmin.scaling import PeakTracker, with_scaled_tables
-from trizone.cluster.scaling_activities import ACTIVITIES
+from trizone.cluster.catalog.scaling_activities import ACTIVITIES
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, ScalingPolicy, Throughput
 
 POLICY = ScalingPolicy("writes", 70.0, 0)

@@ -6,26 +6,26 @@ import msgspec
 import pytest
 
 from tests.unit.autoadmin_samples import create, nodes, sample_catalog, sample_table
-from trizone.autoadmin import catalog as changes
-from trizone.autoadmin.actions import AddReplica
 from trizone.autoadmin.admission.loads import Loads
-from trizone.autoadmin.membership import with_draining
-from trizone.autoadmin.planner import initial_partitions, plan_repairs
+from trizone.autoadmin.catalog import changes
+from trizone.autoadmin.catalog.actions import AddReplica
+from trizone.autoadmin.catalog.membership import with_draining
+from trizone.autoadmin.plans.planner import initial_partitions, plan_repairs
 from trizone.autoadmin.plans.situation import Rules, Situation
+from trizone.autoadmin.plans.view import View
 from trizone.autoadmin.splits import outcomes
 from trizone.autoadmin.splits.heat import heat_cut, why_no_cut
 from trizone.autoadmin.splits.orders import WantedSplit, hash_width, with_requested_split, with_split_orders
 from trizone.autoadmin.splits.triggers import SplitTriggers
-from trizone.autoadmin.view import View
+from trizone.cluster.catalog.jobs import JOBS
+from trizone.cluster.catalog.splits import split_summary
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.configuration import read_settings
-from trizone.cluster.cpu import CpuTimes
-from trizone.cluster.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.ledger import ledger_table
 from trizone.cluster.load import Load
+from trizone.cluster.runtime.cpu import CpuTimes
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.splits import split_summary
-from trizone.cluster.topology import PartitionState
 from trizone.cluster.wire import admin_pb2, admission_pb2, node_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Throughput

@@ -12,11 +12,11 @@ import msgspec
 import pytest
 
 from tests.unit.autoadmin_samples import CLUSTER, nodes, sample_table
-from trizone.autoadmin import catalog as changes
-from trizone.autoadmin.catalog import Catalog, CatalogChange, Counters
-from trizone.autoadmin.records import MemberRecord, StateWrite, with_checksum
-from trizone.autoadmin.state import LmdbState, MemoryState, StateError, StateStore
-from trizone.cluster.topology import Topology
+from trizone.autoadmin.catalog import changes
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters
+from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, with_checksum
+from trizone.autoadmin.consensus.state import LmdbState, MemoryState, StateError, StateStore
+from trizone.cluster.catalog.topology import Topology
 from trizone.replication.membership import Membership
 from trizone.replication.messages import MEMBERSHIP, Entry
 
@@ -134,7 +134,7 @@ def test_a_transaction_that_breaks_off_leaves_nothing(tmp_path: Path, monkeypatc
         raise lmdb.MapFullError("full")
 
     with monkeypatch.context() as patch:
-        patch.setattr("trizone.autoadmin.state.writes", torn)
+        patch.setattr("trizone.autoadmin.consensus.state.writes", torn)
         with pytest.raises(OSError, match="cannot be written"):
             store.write(StateWrite(_at(3), _entries(2, 4, 2)))
     assert store.load() == before

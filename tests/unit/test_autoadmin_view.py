@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from trizone.autoadmin.view import View
+from trizone.autoadmin.plans.view import View
 from trizone.cluster.wire import common_pb2, node_pb2
 
 NODE = common_pb2.NodeRecord(node=5, name="n", zone="z")

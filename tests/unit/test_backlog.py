@@ -8,7 +8,7 @@ from math import inf
 import pytest
 
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.serving.backlog import LONG_READS_AT_ONCE, Backlog, Waiting
 from trizone.storagenode.serving.load import BACKGROUND_SHARE, WAITING_BYTES_MAX, ServingLoad
 

@@ -4,16 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from trizone.cluster.jobs import Job
+from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status
+from trizone.cluster.catalog.jobs import Job
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.cluster_view import CHIPS_MAX, ClusterPicture, events_between
 from trizone.console.model.item_actions import is_read, reads_table
 from trizone.console.model.values import parse_item
-from trizone.data_directory import ProcessRecord
 from trizone.dynamo.errors import ApiError
-from trizone.router.formats import typed_csv
-from trizone.router.landing_page import is_browser, landing_page
-from trizone.status_model import PartitionStatus, ReplicaStatus, Status
+from trizone.formats import typed_csv
+from trizone.local.data_directory import ProcessRecord
+from trizone.router.http.landing_page import is_browser, landing_page
 
 NODES = tuple(ProcessRecord(name, "storagenode", "r", name, 1, name, "") for name in "abc")
 PARTITION = PartitionStatus(

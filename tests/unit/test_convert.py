@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.test_topology import table
-from trizone.cluster import convert
-from trizone.cluster.topology import (
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import (
     CatalogUpdate,
     DropOrder,
     MembershipChange,

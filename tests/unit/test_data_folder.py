@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from trizone.cluster.advertise import advertised, beside
+from trizone.cluster.net.advertise import advertised, beside
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.data_folder import FolderError, take_folder
 

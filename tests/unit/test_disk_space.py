@@ -10,12 +10,12 @@ import pytest
 from tests.simulation.simulated_disk import SimulatedDisk
 from tests.simulation.simulated_machine import SimulatedClock, SimulatedExecutor
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.ballast import Ballast
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.ballast import Ballast
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.starting import when_there_is_room
-from trizone.storagenode.storage import marks
+from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.single_pages import RoomAhead
 from trizone.storagenode.storage.trash import Trash
@@ -50,18 +50,18 @@ def test_the_trash_deletes_the_oldest_stores_and_nothing_foreign(tmp_path):
 def test_attempts_to_start_on_a_full_disk_do_not_count_as_crashes():
     disk, stops = SimulatedDisk(), []
     disk.make_directory("data")
-    marks.mark_running(disk, "data")
+    stop_files.mark_running(disk, "data")
     settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", auto_admins=())
 
     def start():
-        stops.append(marks.last_stop(disk, "data"))
-        marks.count_start(disk, "data", stops[-1])
+        stops.append(stop_files.last_stop(disk, "data"))
+        stop_files.count_start(disk, "data", stops[-1])
         if len(stops) < 8:
             raise OSError(errno.ENOSPC, "full")
 
     space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
     run_virtual(when_there_is_room(start, lambda: None, SimulatedExecutor(Random(1)), space, disk, "data"))
-    assert stops == [marks.LastStop.PROCESS_CRASHED] * 8
+    assert stops == [stop_files.LastStop.PROCESS_CRASHED] * 8
 
 
 def test_a_store_writes_nothing_ahead_on_a_nearly_full_disk(tmp_path, monkeypatch):

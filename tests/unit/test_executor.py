@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from trizone.cluster.executor import ThreadExecutor
+from trizone.cluster.runtime.executor import ThreadExecutor
 
 
 @pytest.fixture

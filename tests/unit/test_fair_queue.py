@@ -8,8 +8,8 @@ from random import Random
 
 import pytest
 
-from trizone.router.fair_queue import FLOWS_KEPT, HEAVY_POOL, WAITING_BYTES_MAX, FairQueue
-from trizone.router.request_weight import WEIGHT_MIN, flow_and_weight
+from trizone.router.http.fair_queue import FLOWS_KEPT, HEAVY_POOL, WAITING_BYTES_MAX, FairQueue
+from trizone.router.http.request_weight import WEIGHT_MIN, flow_and_weight
 
 MIB = 1 << 20
 

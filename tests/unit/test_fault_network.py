@@ -7,8 +7,8 @@ import pytest
 from trizone.cluster.faults.messages import FaultState, NodeLocation
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.faults.network import GatedTransport, is_blocked
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.transport import Handlers, TransportError
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.net.transport import Handlers, TransportError
 
 NODE, ADDRESS = NodeLocation("a-1", "a"), "node:1"
 

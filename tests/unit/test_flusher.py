@@ -10,7 +10,7 @@ from typing import TypeVar
 from tests.simulation.simulated_disk import SimulatedDisk
 from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.clock import SystemClock
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.replication.effects import HardState
 from trizone.replication.messages import Entry
 from trizone.storagenode.log.node_log import NodeLog

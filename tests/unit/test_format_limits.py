@@ -16,12 +16,12 @@ from tests.unit.test_formats import ITEM, JSON, LINE, read, zstd
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 from trizone.dynamo.values import canonical_item, dump
-from trizone.router.formats import ion_binary, json_rows, rows
-from trizone.router.formats.export_lines import export_lines
-from trizone.router.formats.ion_binary import VERSION_MARKER
-from trizone.router.formats.reader import read_rows
-from trizone.router.formats.rows import TOO_MANY_VALUES, ReadOptions
-from trizone.router.formats.streams import compression_of, peek_lines
+from trizone.formats import ion_binary, json_rows, rows
+from trizone.formats.export_lines import export_lines
+from trizone.formats.ion_binary import VERSION_MARKER
+from trizone.formats.reader import read_rows
+from trizone.formats.rows import TOO_MANY_VALUES, ReadOptions
+from trizone.formats.streams import compression_of, peek_lines
 from trizone.router.transfers.object_rows import ObjectRows
 
 MANY = 100_000
@@ -173,7 +173,7 @@ def test_binary_ion_reads_what_the_library_writes_and_survives_damage():
 @pytest.mark.parametrize("indent", [None, 1])
 @pytest.mark.parametrize("wrap", [list, lambda items: {"Count": 1, "Items": items, "LastEvaluatedKey": ITEM}])
 def test_arrays_and_scans_of_any_length_are_read_in_pieces(monkeypatch, indent, wrap):
-    monkeypatch.setattr("trizone.router.formats.reader.LINE_LENGTH_MAX", 8192)
+    monkeypatch.setattr("trizone.formats.reader.LINE_LENGTH_MAX", 8192)
     monkeypatch.setattr(json_rows, "LINE_LENGTH_MAX", 8192)
     items = [canonical_item({"id": {"S": "😀" * (n % 300)}, "b": {"BOOL": False}}) for n in range(400)]
     text = json.dumps(wrap(items), indent=indent) * 2
@@ -182,7 +182,7 @@ def test_arrays_and_scans_of_any_length_are_read_in_pieces(monkeypatch, indent, 
 
 
 def test_an_overlong_line_spoils_no_other(monkeypatch):
-    monkeypatch.setattr("trizone.router.formats.reader.LINE_LENGTH_MAX", 100)
+    monkeypatch.setattr("trizone.formats.reader.LINE_LENGTH_MAX", 100)
     monkeypatch.setattr(json_rows, "LINE_LENGTH_MAX", 100)
     assert read(LINE + b"a" * 1000 + b"\n" + LINE, JSON, lenient=True) == {1: ITEM, 2: json_rows.TOO_LONG, 3: ITEM}
 
@@ -205,7 +205,7 @@ def test_zstd_may_begin_with_a_skippable_frame(first):
 
 
 def test_zstd_frames_are_bounded_for_each_record_and_not_for_the_file(monkeypatch):
-    monkeypatch.setattr("trizone.router.formats.streams.FRAMES_MAX", 100)
+    monkeypatch.setattr("trizone.formats.streams.FRAMES_MAX", 100)
     assert len(read(zstd.compress(LINE) * 1000, JSON, compression="ZSTD")) == 1000
     for content in (b"", b" "):
         assert "too many ZSTD frames" in read(zstd.compress(content) * 1000, JSON, compression="ZSTD")[1]

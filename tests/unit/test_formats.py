@@ -13,10 +13,10 @@ from amazon.ion import simpleion
 
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.dynamo.values import canonical_item, dump
-from trizone.router.formats.export_lines import ItemChange, export_lines
-from trizone.router.formats.manifests import Export, manifests
-from trizone.router.formats.reader import read_rows
-from trizone.router.formats.rows import RECORD_BYTES_MAX, ReadOptions
+from trizone.formats.export_lines import ItemChange, export_lines
+from trizone.formats.manifests import Export, manifests
+from trizone.formats.reader import read_rows
+from trizone.formats.rows import RECORD_BYTES_MAX, ReadOptions
 from trizone.router.transfers.object_rows import ObjectRows
 
 try:

@@ -6,7 +6,7 @@ import pytest
 
 from tests.fuzz import targets
 from trizone.dynamo import keys
-from trizone.router.operations import REGISTRY
+from trizone.router.apis.dynamodb import REGISTRY
 
 
 @pytest.mark.parametrize("target", targets.TARGETS)

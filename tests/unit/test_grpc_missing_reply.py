@@ -7,8 +7,8 @@ import asyncio
 import grpc
 import pytest
 
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import TransportError
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import TransportError
 
 
 async def call_server_that_sends(*replies):

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import TransportError
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import TransportError
 
 ECHO_SERVER = """
 import asyncio

@@ -9,9 +9,9 @@ import pytest
 
 from tests.simulation.virtual_loop import run_virtual
 from tests.unit.router_http import Client, FakeTransport, post
-from trizone.router.http_buffers import SLOW_READER_SECONDS, UnsentReplies
-from trizone.router.http_connection import HALF_CLOSED_SECONDS, HttpConnection
-from trizone.router.http_messages import HttpResponse, may_be_retry
+from trizone.router.http.buffers import SLOW_READER_SECONDS, UnsentReplies
+from trizone.router.http.connection import HALF_CLOSED_SECONDS, HttpConnection
+from trizone.router.http.messages import HttpResponse, may_be_retry
 
 MIB = 1 << 20
 LARGE = post(bytes(MIB))

@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from tests.unit.certificates import Authority, replace
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.https import HttpsContext, TlsError
-from trizone.cluster.listener import Listener, bind
-from trizone.cluster.tls import TlsFiles
-from trizone.router.http import HttpServer
-from trizone.router.http_messages import HttpRequest, HttpResponse, Respond
+from trizone.cluster.net.listener import Listener, bind
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.security.https import HttpsContext, TlsError
+from trizone.cluster.security.tls import TlsFiles
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.router.http.server import HttpServer
 
 HEADERS_MAX = 1_024
 
@@ -133,7 +133,13 @@ async def test_a_new_certificate_is_shown_to_new_connections(
     front.https.refresh()
     front.https.refresh()
     assert (
-        len([record for record in caplog.records if record.name in ("trizone.cluster.https", "trizone.cluster.tls")])
+        len(
+            [
+                record
+                for record in caplog.records
+                if record.name in ("trizone.cluster.security.https", "trizone.cluster.security.tls")
+            ]
+        )
         == 1
     )
     _, third = await front.open("db.example.com")

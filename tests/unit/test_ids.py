@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from trizone.cluster.ids import RANDOM_ID_MAX, cluster_id, random_id
-from trizone.cluster.random_source import SeededRandom, SystemRandom
+from trizone.cluster.runtime.random_source import SeededRandom, SystemRandom
 
 
 class Constant(SeededRandom):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.index_commands import (
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import (
     IndexRowWrite,
     IndexWriteCommand,
     ReadCommand,

@@ -4,7 +4,7 @@ import pytest
 
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.dynamo.values import dump
-from trizone.storagenode.followers.index_feed import Image, Images, IndexFeed
+from trizone.storagenode.feeds.index_feed import Image, Images, IndexFeed
 
 INDEX = Index("by-group", KeySchema(("g",)), "ALL", table=2)
 TABLE = Table(1, "things", 1, {"id": "S", "g": "S"}, KeySchema(("id",)), 0.0, global_indexes=(INDEX,))

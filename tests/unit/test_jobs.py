@@ -7,15 +7,15 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.autoadmin_samples import CLUSTER, nodes, sample_table
-from trizone import job_report
-from trizone.autoadmin import catalog as changes
 from trizone.autoadmin import jobs
-from trizone.autoadmin.planner import place_table
-from trizone.autoadmin.record_changes import with_records
-from trizone.autoadmin.view import View
+from trizone.autoadmin.catalog import changes
+from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.plans.planner import place_table
+from trizone.autoadmin.plans.view import View
+from trizone.cli import job_report
+from trizone.cluster.catalog.jobs import JOBS, Job, PartProgress
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.cluster.jobs import JOBS, Job, PartProgress
-from trizone.cluster.topology import Topology
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.table import Index, KeySchema
 

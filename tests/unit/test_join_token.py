@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from trizone.cluster.access import proof, proves
-from trizone.cluster.grpc_security import Security
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.transport import Handlers, Stream, TransportError
+from trizone.cluster.net.grpc_security import Security
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Handlers, Stream, TransportError
+from trizone.cluster.security.access import proof, proves
 
 TOKEN = "the secret of the cluster"
 
@@ -51,7 +51,7 @@ async def test_who_has_not_the_token_is_refused(
         with pytest.raises(TransportError, match="it has not the join token"):
             await transports[1].call(server.address, "No/Such", b"", 5)
     assert not heard
-    told = [record.message for record in caplog.records if record.name == "trizone.cluster.grpc_security"]
+    told = [record.message for record in caplog.records if record.name == "trizone.cluster.net.grpc_security"]
     assert len(told) == 2  # once on either side
     assert any("is refused: it has not the join token" in line for line in told)
     assert f"{server.address} cannot be called: it has not the join token" in told

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.router_fakes import MIDDLE, ONES, ZERO, partition, table, topology
-from trizone.cluster.convert import partition_from_wire, partition_to_wire
+from trizone.cluster.catalog.convert import partition_from_wire, partition_to_wire
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import ALL_KEYS, KeyRange, Split
 from trizone.cluster.requests.partition_map import PartitionMap
-from trizone.cluster.topology import PartitionState
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.keys import ROW_KEY_SIZE_MAX
 

@@ -6,7 +6,7 @@ import asyncio
 
 from prometheus_client import CollectorRegistry, Gauge, generate_latest
 
-from trizone.cluster.status_server import _exposition
+from trizone.cluster.monitoring.status_server import _exposition
 
 
 async def test_other_work_runs_during_a_scrape_and_does_not_change_it():

@@ -9,20 +9,20 @@ import pytest
 from tests.unit.router_tables import Catalog, on_demand
 from tests.unit.transaction_samples import identity
 from trizone.cluster import ledger
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.ledger import ItemLocation, Row
 from trizone.cluster.requests.call import Call
 from trizone.cluster.settlement import finish_calls, settle
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import row_key, split_hashes
 from trizone.dynamo.table import encode_table
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import Answer, Propose
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.writes import OldItem, decide_update
+from trizone.storagenode.state.writes.decisions import Answer, Propose
+from trizone.storagenode.state.writes.evaluation import OldItem, decide_update
 from trizone.storagenode.storage.memory_store import MemoryStore
 
 NOW = 1_800_000_000_000

@@ -8,8 +8,8 @@ from typing import Any, cast
 import pytest
 
 from tests.unit.router_http import Client, FakeTransport, post
-from trizone.router.http_connection import HttpConnection
-from trizone.router.limits import Limits, client_of
+from trizone.router.http.connection import HttpConnection
+from trizone.router.http.limits import Limits, client_of
 
 
 def test_connections_per_address_and_of_all() -> None:

@@ -10,8 +10,8 @@ import pytest
 import uvloop
 
 from tests.unit.certificates import Authority
-from trizone.cluster.https import HttpsContext
-from trizone.cluster.listener import Listener, bind
+from trizone.cluster.net.listener import Listener, bind
+from trizone.cluster.security.https import HttpsContext
 
 
 class Greeter(asyncio.Protocol):

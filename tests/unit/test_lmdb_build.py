@@ -5,8 +5,8 @@ from unittest.mock import patch
 import lmdb
 import pytest
 
-from trizone.cluster.lmdb_build import require_bundled_lmdb
 from trizone.cluster.process import StartError
+from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 
 
 @pytest.mark.parametrize("version", [(1, 0, 2, 0), lmdb.Error("no 1.x engine")], ids=["unpatched", "only 0.9"])

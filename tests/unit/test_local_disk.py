@@ -11,8 +11,8 @@ from random import Random
 import pytest
 
 from tests.simulation.simulated_disk import SECTOR, SimulatedDisk
-from trizone.cluster.disk import Disk
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.local_disk import LocalDisk
 
 Place = tuple[Disk, Callable[[str], str]]
 
@@ -123,8 +123,8 @@ def test_a_crash_may_forget_an_unsynced_name() -> None:
 
 def test_without_a_boot_id_every_process_counts_as_a_new_boot(tmp_path: Path) -> None:
     program = (
-        "import pathlib, sys; from trizone.cluster import local_disk as m; m._BOOT_ID = pathlib.Path(sys.argv[1]);"
-        "print(m.LocalDisk().boot_id(), m.LocalDisk().boot_id())"
+        "import pathlib, sys; from trizone.cluster.runtime import local_disk as m;"
+        "m._BOOT_ID = pathlib.Path(sys.argv[1]); print(m.LocalDisk().boot_id(), m.LocalDisk().boot_id())"
     )
     command = [sys.executable, "-c", program, str(tmp_path / "missing")]
     first, second = (subprocess.check_output(command).split() for _ in range(2))

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.local_streams import (
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.local_streams import (
     GREETING_BYTES_MAX,
     QUEUED_BYTES_MAX,
     TICKET_BYTES,
@@ -19,7 +19,7 @@ from trizone.cluster.local_streams import (
     LocalStream,
     connect,
 )
-from trizone.cluster.transport import Handlers, Stream
+from trizone.cluster.net.transport import Handlers, Stream
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from tests.simulation.simulated_disk import SimulatedDisk
-from trizone.cluster.disk import Disk
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import MEMBERSHIP as MEMBERSHIP_ENTRY
 from trizone.replication.messages import Entry

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from trizone.cluster.topology import Partition, PartitionState, ReplicaPlace
+from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace
 from trizone.replication.changes import AddLearner, Promote, RemoveLearner
 from trizone.replication.membership import UNKNOWN, Member, Membership
 from trizone.storagenode.replicas.membership_steps import (

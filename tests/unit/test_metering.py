@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from tests.unit import partition_samples
 from tests.unit.partition_samples import INDEXED, NOW_MS, TABLE, Leader, item, key
 from tests.unit.transaction_samples import MISSING, batch, finish, prepare, put, together, transact
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.table import Throughput
 from trizone.dynamo.values import dump
 from trizone.storagenode.capacity.meters import Meters
-from trizone.storagenode.state.decisions import Propose, Repeat, Separately
+from trizone.storagenode.state.writes.decisions import Propose, Repeat, Separately
 
 LARGE = {"S": "x" * 10_000}
 

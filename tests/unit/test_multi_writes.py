@@ -16,9 +16,9 @@ from trizone.dynamo.codec import CorruptItem, encode
 from trizone.dynamo.item import item_size
 from trizone.dynamo.values import Item
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import Answer, Propose, Repeat, Separately
-from trizone.storagenode.state.deduplication import reply_from
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat, Separately
+from trizone.storagenode.state.writes.deduplication import reply_from
 from trizone.storagenode.storage.store import WriteBatch
 
 

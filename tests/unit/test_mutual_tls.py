@@ -14,14 +14,14 @@ import pytest
 
 from tests.tidy.sources import python_files, tree
 from tests.unit.certificates import Authority, bundle, replace
-from trizone.certificates import now
-from trizone.cluster import grpc_transport
-from trizone.cluster.access import CALLERS, ROLES, SERVERS, internal_name, may_call, server_role
-from trizone.cluster.grpc_security import Security
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.tasks import RESTARTS
-from trizone.cluster.tls import TlsError, TlsFiles
-from trizone.cluster.transport import Handlers, Server, Stream, TransportError
+from trizone.cluster.net import grpc_transport
+from trizone.cluster.net.grpc_security import Security
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
+from trizone.cluster.runtime.tasks import RESTARTS
+from trizone.cluster.security.access import CALLERS, ROLES, SERVERS, internal_name, may_call, server_role
+from trizone.cluster.security.tls import TlsError, TlsFiles
+from trizone.local.certificates import now
 
 METHOD = re.compile(r"^[A-Z][A-Za-z]+/[A-Z][A-Za-z]+$")
 UNARY = ("Node/Status", "Peer/Snapshot", "Admin/CreateTable")
@@ -99,7 +99,7 @@ async def test_the_server_itself_looks_at_roles(
     transports += [authority.transport("autoadmin"), authority.transport("storagenode"), authority.transport("router")]
     server = await transports[0].serve("127.0.0.1:0", HANDLERS)
     monkeypatch.setattr(
-        "trizone.cluster.grpc_security.server_name", lambda _, cluster: internal_name("autoadmin", cluster)
+        "trizone.cluster.net.grpc_security.server_name", lambda _, cluster: internal_name("autoadmin", cluster)
     )
     assert await _gets_in(transports[2], server, "Admin/CreateTable")
     assert not await _gets_in(transports[1], server, "Admin/CreateTable")
@@ -251,7 +251,7 @@ async def test_the_search_for_new_files_outlives_an_error(
 async def test_new_files_are_used_without_a_restart(
     authority: Authority, transports: list[GrpcTransport], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The authority is changed as docs/security.md tells: trust both, show the new, trust the new alone."""
+    """The authority is changed as docs/running/security.md tells: trust both, show the new, trust the new alone."""
     monkeypatch.setattr(grpc_transport, "RELOAD_SECONDS", 0.02)
     monkeypatch.setattr(grpc_transport, "RETIRE_SECONDS", 0.02)
     nodes, routers = authority.files("storagenode"), authority.files("router")
@@ -326,7 +326,7 @@ def test_broken_files_do_not_replace_good_ones(authority: Authority, caplog: pyt
     Path(files.key).write_text("half a")
     assert credentials.refresh() is before
     assert credentials.refresh() is before
-    assert [record.message for record in caplog.records if record.name == "trizone.cluster.tls"] == [
+    assert [record.message for record in caplog.records if record.name == "trizone.cluster.security.tls"] == [
         f"the old certificate stays in use: {files.key} holds no private key in PEM form without a password."
     ]
     fresh = authority.files("router")

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.effects import Fetch
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.log.damaged_segments import DamagedSegments

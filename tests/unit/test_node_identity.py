@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from tests.simulation.simulated_disk import SimulatedDisk
-from trizone.cluster.files import read_file, replace_file
-from trizone.cluster.random_source import SeededRandom
-from trizone.cluster.topology import CatalogUpdate, NodePlace, Topology
+from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology
+from trizone.cluster.runtime.files import read_file, replace_file
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.storagenode.catalog_copy import load_catalog, save_catalog
 from trizone.storagenode.identity import FILE_NAME, IdentityError, start_identity
 

@@ -10,7 +10,7 @@ import pytest
 from tests.simulation.virtual_loop import run_virtual
 from tests.unit.router_fakes import ManualClock
 from trizone.cluster.requests.writes import single_requests
-from trizone.cluster.tasks import Tasks
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.requests import TELL_SECONDS, Responder, RouterConnection
 from trizone.storagenode.serving.load import ServingLoad

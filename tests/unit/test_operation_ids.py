@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from trizone.storagenode.state import operation_ids
-from trizone.storagenode.state.operation_ids import GENERATION_MS, OperationIds
+from trizone.storagenode.state.writes import operation_ids
+from trizone.storagenode.state.writes.operation_ids import GENERATION_MS, OperationIds
 from trizone.storagenode.storage.store import OperationIdRow
 
 START = 1_000 * GENERATION_MS

@@ -10,7 +10,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.item import item_size
 from trizone.dynamo.table import Table
-from trizone.storagenode.state.decisions import Answer, Propose, Repeat
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 from trizone.storagenode.storage.store import WriteBatch
 
 

@@ -12,8 +12,8 @@ from trizone.dynamo.change import Change, ChangeRow, Touch, decode_change
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.dynamo.values import Item, load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state.change_readers import ChangeReaders, Fill, index_reader
-from trizone.storagenode.state.index_commands import encode_read, encode_touch
+from trizone.storagenode.state.changes.readers import ChangeReaders, Fill, index_reader
+from trizone.storagenode.state.commands.indexes import encode_read, encode_touch
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store

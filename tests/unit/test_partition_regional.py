@@ -14,16 +14,16 @@ from trizone.dynamo.codec import make_stamp, stamp_milliseconds
 from trizone.dynamo.regions import AHEAD_MS_MAX, OWN
 from trizone.dynamo.table import Index, KeySchema
 from trizone.dynamo.values import dump
-from trizone.storagenode.state.change_readers import region_fill, region_reader
-from trizone.storagenode.state.partition import Answer, PartitionMachine
-from trizone.storagenode.state.regional import AHEAD, LATE_MS_MAX, load_taken
-from trizone.storagenode.state.regional_commands import (
+from trizone.storagenode.state.changes.readers import region_fill, region_reader
+from trizone.storagenode.state.commands.regions import (
     SourcePartition,
     Tombstone,
     encode_clock,
     encode_cut_off,
     encode_tombstones,
 )
+from trizone.storagenode.state.partition import Answer, PartitionMachine
+from trizone.storagenode.state.regional import AHEAD, LATE_MS_MAX, load_taken
 from trizone.storagenode.storage import layout
 
 TABLES = global_table(EAST, WEST, SOUTH)

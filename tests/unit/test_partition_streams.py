@@ -10,10 +10,10 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Index, KeySchema, StreamView, Table, TableStream
 from trizone.dynamo.values import Item, load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state.index_commands import encode_read, encode_touch
+from trizone.storagenode.state.changes.stream_ranges import StreamRange, stream_reader
+from trizone.storagenode.state.changes.streams import SLICE_ROWS, begin, place_of_time, read_slice, trimmed_before
+from trizone.storagenode.state.commands.indexes import encode_read, encode_touch
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.stream_ranges import StreamRange, stream_reader
-from trizone.storagenode.state.streams import SLICE_ROWS, begin, place_of_time, read_slice, trimmed_before
 from trizone.storagenode.storage import layout
 
 LABEL = "2027-01-15T08:00:00.000"

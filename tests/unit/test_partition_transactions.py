@@ -24,13 +24,13 @@ from tests.unit.transaction_samples import (
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.item import ITEM_SIZE_MAX
 from trizone.dynamo.values import load
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.decisions import Answer, Propose, Repeat
-from trizone.storagenode.state.transaction_commands import FinishCommand, PrepareCommand
-from trizone.storagenode.state.transaction_marks import decode_mark
-from trizone.storagenode.state.transaction_tokens import REMEMBERED_MS
-from trizone.storagenode.state.transactions import PREPARE_MS_MAX
-from trizone.storagenode.state.writes_command import WritesCommand
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.transactions import FinishCommand, PrepareCommand
+from trizone.storagenode.state.commands.writes import WritesCommand
+from trizone.storagenode.state.transactions.marks import decode_mark
+from trizone.storagenode.state.transactions.steps import PREPARE_MS_MAX
+from trizone.storagenode.state.transactions.tokens import REMEMBERED_MS
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
 

@@ -12,9 +12,9 @@ from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 from trizone.dynamo.values import AttributeValue, Item, load
-from trizone.storagenode.state import commands
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
-from trizone.storagenode.state.unwritten_answers import GENERATION_ANSWERS, GENERATION_BYTES, UnwrittenAnswers
+from trizone.storagenode.state.writes.unwritten_answers import GENERATION_ANSWERS, GENERATION_BYTES, UnwrittenAnswers
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import WriteBatch
 

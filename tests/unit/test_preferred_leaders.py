@@ -11,7 +11,7 @@ import pytest
 from trizone.replication.effects import NOTHING, Effects
 from trizone.replication.heartbeats import BeatReply, LeaderBeats
 from trizone.replication.membership import Member, Membership
-from trizone.replication.pacing import Lateness
+from trizone.replication.node.pacing import Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.replicas.elections import (
     CALM_BEATS,

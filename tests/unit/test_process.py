@@ -76,7 +76,7 @@ def test_wrong_settings_are_one_sentence_and_exit_code_2(config: list[str], caps
 
 BUFFERS = """
 import resource, sys
-from trizone.cluster.allocator import keep_freed_memory
+from trizone.cluster.runtime.allocator import keep_freed_memory
 if sys.argv[1] == "kept":
     keep_freed_memory()
 def use():

@@ -12,11 +12,11 @@ import pytest
 
 from tests.unit.partition_samples import INDEXED, TABLE, Leader, item, key
 from trizone.cluster.key_range import ALL_KEYS, KeyRange, Split
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo.table import encode_table
 from trizone.storagenode.splits.children import INHERITED
 from trizone.storagenode.splits.cuts import CutSearch
-from trizone.storagenode.state import commands
+from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch, encode_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout, range_copy

@@ -8,12 +8,12 @@ import pytest
 from tests.property.index_world import INDEXED, ROWS, Leader, Log
 from tests.unit.router_fakes import ManualClock
 from tests.unit.split_samples import child_store, seal_entry
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import ALL_KEYS, Split
-from trizone.cluster.topology import PartitionState
-from trizone.storagenode.followers.feed import Consumer, Feed
-from trizone.storagenode.followers.reader_loop import ReaderLoop
-from trizone.storagenode.state.change_readers import INDEX, index_reader
-from trizone.storagenode.state.index_commands import encode_touch
+from trizone.storagenode.feeds.feed import Consumer, Feed
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.state.changes.readers import INDEX, index_reader
+from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import WriteBatch
 

@@ -13,10 +13,10 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import make_stamp, stamp_milliseconds
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.values import dump
-from trizone.storagenode.state import regional_reads as reads
-from trizone.storagenode.state.change_readers import Fill, region_fill, region_reader
-from trizone.storagenode.state.change_slices import read_changes
-from trizone.storagenode.state.index_commands import encode_read
+from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.changes.readers import Fill, region_fill, region_reader
+from trizone.storagenode.state.changes.slices import read_changes
+from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
 
 TABLES = global_table(EAST, SOUTH, WEST)

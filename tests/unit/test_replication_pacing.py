@@ -6,8 +6,8 @@ from math import inf
 
 import pytest
 
-from trizone.replication.deadlines import Deadlines
-from trizone.replication.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
+from trizone.replication.node.deadlines import Deadlines
+from trizone.replication.node.pacing import ELECTIONS_AT_ONCE, ElectionWindow, Lateness
 from trizone.replication.timing import Timing
 
 TIMING = Timing()

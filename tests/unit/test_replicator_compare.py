@@ -12,9 +12,9 @@ from google.protobuf.message import Message
 
 from tests.unit.partition_samples import NOW_MS, Leader, item, key
 from tests.unit.regional_samples import EAST, WEST, global_table
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.key_range import KeyRange
 from trizone.cluster.requests.call import Call
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
@@ -22,8 +22,8 @@ from trizone.dynamo.keys import split_hashes
 from trizone.replicator.apply import RegionApplier
 from trizone.replicator.compare import CUT, FIRST_RANGES, SMALL_ITEMS, WHOLE, Comparer, HashRange
 from trizone.replicator.peers import PeerRegions
-from trizone.storagenode.state import regional_reads as reads
-from trizone.storagenode.state.decisions import Answer, Propose
+from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.writes.decisions import Answer, Propose
 
 TABLES = global_table(EAST, WEST)
 

@@ -10,8 +10,8 @@ import pytest
 from tests.unit.partition_samples import TABLE
 from tests.unit.regional_samples import EAST, SOUTH, WEST, global_table
 from tests.unit.router_fakes import ManualClock
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.requests.call import Call
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.keys import split_hashes
 from trizone.dynamo.regions import made_global, readers_of, replica_of

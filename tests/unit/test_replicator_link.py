@@ -6,9 +6,9 @@ from typing import Any, cast
 
 from tests.unit.regional_samples import EAST, WEST, global_table
 from tests.unit.router_fakes import ManualClock
-from trizone.cluster.clock import Clock
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import split_hashes

@@ -9,8 +9,8 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import generate_latest
 
 from tests.unit.regional_samples import WEST
+from trizone.cli.region_report import show_status
 from trizone.cluster.wire import regions_pb2
-from trizone.region_report import show_status
 from trizone.replicator.status import LinkState, ReplicatorMetrics, TableLink
 
 NOW = 1_000.0

@@ -12,8 +12,8 @@ from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.expressions.operands import value_of
 from trizone.dynamo.expressions.tree import ListAppend, Path
 from trizone.dynamo.expressions.update import apply_update
+from trizone.formats import json_size
 from trizone.router import request_body
-from trizone.router.formats import json_size
 from trizone.router.request_body import MEMBERS_MAX, decoded
 from trizone.router.shapes.model import targets
 

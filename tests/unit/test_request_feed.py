@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from trizone.cluster.request_feed import RECORDS_MAX, WATCH_SECONDS, RequestFeed, RequestRecord
+from trizone.cluster.monitoring.request_feed import RECORDS_MAX, WATCH_SECONDS, RequestFeed, RequestRecord
 from trizone.router.unsupported import UNKNOWN_MAX, UnsupportedOperations
 
 

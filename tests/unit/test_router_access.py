@@ -10,16 +10,16 @@ import pytest
 
 from tests.unit.router_fakes import table
 from tests.unit.signing import ACCESS_KEY, NOW, SECRET, signed
-from trizone.cluster.random_source import SeededRandom
-from trizone.cluster.sealing import Keyring, Session, session_token
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, CatalogUser, Topology
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser, Topology
+from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.cluster.security.secrets import Keyring, Session, session_token
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Attachments, Index, KeySchema
 from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access
 from trizone.router.access.credentials import Account, Credentials, KnownKey
 from trizone.router.access.guard import Guard
-from trizone.router.asks import asks_of
+from trizone.router.access.permissions import asks_of
 
 PREFIX = "arn:aws:dynamodb:us-east-1:000000000000:table/"
 ORDERS = PREFIX + "Orders"

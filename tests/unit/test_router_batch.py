@@ -12,7 +12,7 @@ from tests.unit.router_plans import PlanCatalog, PlanExecutor, answer, context, 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import partition_hash
-from trizone.router.operations import batch_get_item, batch_write_item
+from trizone.router.apis.dynamodb import batch_get_item, batch_write_item
 from trizone.router.plan import Call, StalePlanError, carry_out
 
 INVALID = "One or more parameter values were invalid: "

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from tests.unit.router_fakes import CLUSTER, table
-from trizone.cluster import admin_client
-from trizone.cluster import catalog_client as module
-from trizone.cluster.conflict import Conflict
-from trizone.cluster.convert import table_to_wire, update_to_wire
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.topology import CatalogTable, CatalogUpdate, NodePlace
-from trizone.cluster.transport import Handlers, Server, Stream
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.convert import table_to_wire, update_to_wire
+from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace
+from trizone.cluster.clients import admin as admin_client
+from trizone.cluster.clients import catalog as module
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Server, Stream
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table, decode_table

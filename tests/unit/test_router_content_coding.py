@@ -2,7 +2,7 @@
 
 import pytest
 
-from trizone.router.content_coding import accepted_coding
+from trizone.router.http.content_coding import accepted_coding
 
 
 @pytest.mark.parametrize(

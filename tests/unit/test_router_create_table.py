@@ -23,7 +23,7 @@ from tests.unit.router_tables import (
     new,
 )
 from trizone.dynamo.errors import ApiError
-from trizone.router.operations import create_table
+from trizone.router.apis.dynamodb import create_table
 
 # --- CreateTable ---
 

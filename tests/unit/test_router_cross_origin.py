@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.router_http import Client, HttpAnswer, post
-from trizone.router.cross_origin import ANY, CrossOrigin
-from trizone.router.http_messages import HttpRequest
+from trizone.router.http.cross_origin import ANY, CrossOrigin
+from trizone.router.http.messages import HttpRequest
 
 ALLOW = "access-control-allow-origin"
 APP = "https://app.example"

@@ -13,7 +13,7 @@ import pytest
 
 from tests.unit.router_fakes import ManualClock, settle, table
 from tests.unit.router_http import Client, HttpAnswer, post
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation
 from trizone.dynamo.table import Table

@@ -11,7 +11,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.tree import Path, decode_projection
 from trizone.dynamo.keys import partition_hash
-from trizone.router.operations import get_item
+from trizone.router.apis.dynamodb import get_item
 from trizone.router.plan import Call, Single
 
 INVALID = "One or more parameter values were invalid: "

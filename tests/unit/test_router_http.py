@@ -9,7 +9,7 @@ import zlib
 import pytest
 
 from tests.unit.router_http import Client, post
-from trizone.router.http_connection import PIPELINED_MAX
+from trizone.router.http.connection import PIPELINED_MAX
 
 MIB = 1 << 20
 

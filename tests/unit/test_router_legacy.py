@@ -12,7 +12,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.expressions.tree import Add, DeleteFrom, Path, Remove, Set, Value
-from trizone.router.operations import delete_item, put_item, query, scan, update_item
+from trizone.router.apis.dynamodb import delete_item, put_item, query, scan, update_item
 
 KEY = {"pk": {"S": "a"}}
 INVALID = "One or more parameter values were invalid: "

@@ -11,7 +11,7 @@ from tests.unit.router_plans import answer, call_of, context, refusal
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import encode_sort, partition_hash
 from trizone.dynamo.number import normalise
-from trizone.router.operations import query
+from trizone.router.apis.dynamodb import query
 from trizone.router.plan import Call, Single
 from trizone.router.reads.pages import PAGE_BYTES_MAX
 

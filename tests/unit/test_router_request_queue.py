@@ -10,10 +10,10 @@ from unittest.mock import Mock
 import pytest
 
 from tests.simulation.virtual_loop import run_virtual
-from trizone.router.fair_queue import FLOW_WEIGHT, WAITING_BYTES_MAX
-from trizone.router.http_buffers import UnsentReplies
-from trizone.router.http_messages import NO_REPLY, HttpRequest, HttpResponse
-from trizone.router.request_queue import CALM_REQUESTS, REQUESTS_MAX, RequestQueue
+from trizone.router.http.buffers import UnsentReplies
+from trizone.router.http.fair_queue import FLOW_WEIGHT, WAITING_BYTES_MAX
+from trizone.router.http.messages import NO_REPLY, HttpRequest, HttpResponse
+from trizone.router.http.request_queue import CALM_REQUESTS, REQUESTS_MAX, RequestQueue
 
 MIB = 1 << 20
 

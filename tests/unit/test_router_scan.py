@@ -13,7 +13,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash, row_key
 from trizone.dynamo.values import dump
-from trizone.router.operations import scan
+from trizone.router.apis.dynamodb import scan
 from trizone.router.plan import Call
 from trizone.router.reads.pages import PAGE_BYTES_MAX, segment_hashes
 

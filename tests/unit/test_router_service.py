@@ -11,13 +11,13 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
 from tests.unit.router_fakes import CLUSTER
-from trizone.cluster.clock import SystemClock
-from trizone.cluster.convert import update_to_wire
-from trizone.cluster.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.random_source import SeededRandom
+from trizone.cluster.catalog.convert import update_to_wire
+from trizone.cluster.catalog.topology import CatalogUpdate
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Stream
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.topology import CatalogUpdate
-from trizone.cluster.transport import Handlers, Stream
 from trizone.cluster.wire import admin_pb2
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router

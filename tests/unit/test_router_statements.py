@@ -14,7 +14,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.keys import partition_hash
-from trizone.router.operations import batch_execute_statement, execute_statement, execute_transaction
+from trizone.router.apis.dynamodb import batch_execute_statement, execute_statement, execute_transaction
 from trizone.router.plan import Call, Single, StalePlanError, Work, carry_out
 
 HASH = partition_hash("S", "a")

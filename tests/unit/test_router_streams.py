@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from tests.unit.partition_samples import TABLE
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import TableStream
-from trizone.router.streams import (
+from trizone.router.streams.identifiers import (
     ITERATOR_SECONDS,
     RecordPosition,
     ShardIterator,

@@ -27,7 +27,7 @@ from tests.unit.router_tables import (
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, Table, Throughput
-from trizone.router.operations import REGISTRY, create_table, describe_table, list_tables
+from trizone.router.apis.dynamodb import REGISTRY, create_table, describe_table, list_tables
 from trizone.router.plan import Call
 from trizone.router.tables import table_changes
 

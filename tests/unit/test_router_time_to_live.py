@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.partition_samples import TABLE
 from trizone.dynamo.errors import ApiError
-from trizone.router.operations.update_time_to_live import CHANGE_SECONDS_MIN, changed_table
+from trizone.router.apis.dynamodb.update_time_to_live import CHANGE_SECONDS_MIN, changed_table
 
 ON: dict[str, Any] = {"Enabled": True, "AttributeName": "expires"}
 OFF: dict[str, Any] = {"Enabled": False, "AttributeName": "expires"}

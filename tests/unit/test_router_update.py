@@ -11,7 +11,7 @@ from tests.unit.router_plans import answer, call_of, refusal, written
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.expressions.tree import Add, Path, Value, decode_update
 from trizone.dynamo.keys import partition_hash
-from trizone.router.operations import update_item
+from trizone.router.apis.dynamodb import update_item
 
 INVALID = "One or more parameter values were invalid: "
 KEY = {"pk": {"S": "a"}, "sk": {"S": "b"}}

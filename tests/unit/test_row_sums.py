@@ -9,7 +9,7 @@ from random import Random
 import lmdb
 import pytest
 
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_stores import LmdbStores

@@ -7,7 +7,7 @@ import asyncio
 from tests.integration.autoadmin_world import ManualClock
 from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.running_time import RunningTime
+from trizone.cluster.runtime.running_time import RunningTime
 
 
 def test_short_gaps_count_in_full_and_long_ones_up_to_the_limit():

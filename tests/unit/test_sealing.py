@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from trizone.cluster.random_source import SeededRandom
-from trizone.cluster.sealing import PREFIX, Keyring, SealError, make_key_file, read_keyring
+from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.cluster.security.secrets import PREFIX, Keyring, SealError, make_key_file, read_keyring
 from trizone.router.access.credentials_file import read_credentials
 
 ALLOW = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"dynamodb:*","Resource":"*"}]}'

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from trizone.cluster.sender import Sender
-from trizone.cluster.transport import TransportError
+from trizone.cluster.net.sender import Sender
+from trizone.cluster.net.transport import TransportError
 
 
 class Stream:

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from trizone.cluster.local_disk import LocalDisk, LocalFile
+from trizone.cluster.runtime.local_disk import LocalDisk, LocalFile
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.single_pages import ROOM_BYTES, RoomAhead, write_pages
 from trizone.storagenode.storage.store import Applied, Store, WriteBatch

@@ -11,8 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.simulation.simulated_disk import SimulatedDisk
-from trizone.storagenode.snapshots.folder import Snapshot, SnapshotCorrupt, SnapshotFolder
-from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest, decode_manifest, encode_manifest
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder
+from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest, decode_manifest, encode_manifest
 
 PARTITION, REPLICA = 7, 901
 

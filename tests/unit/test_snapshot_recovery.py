@@ -15,10 +15,10 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.snapshots.folder import SnapshotFolder
-from trizone.storagenode.snapshots.manifest import Manifest
-from trizone.storagenode.snapshots.recovering import log_summary, restore_state
 from trizone.storagenode.storage.memory_store import MemoryStores
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.snapshot_manifest import Manifest
+from trizone.storagenode.storage.snapshot_recovery import log_summary, restore_state
 from trizone.storagenode.storage.store import Applied, Store, WriteBatch
 
 PARTITION, REPLICA, OTHER = 7, 901, 902

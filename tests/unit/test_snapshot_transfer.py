@@ -13,25 +13,25 @@ import pytest
 from tests.simulation.simulated_disk import SimulatedDisk
 from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.clock import Clock
-from trizone.cluster.executor import BlockingExecutor
-from trizone.cluster.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
+from trizone.cluster.net.transport import TransportError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
+from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.cluster.tasks import Tasks
-from trizone.cluster.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.folder import Snapshot, SnapshotFolder, SnapshotReader
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
-from trizone.storagenode.snapshots.manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.snapshots.source import METHOD, SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.memory_store import MemoryStores
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader
+from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 
 PARTITION, REPLICA, LEADER = 7, 901, 902
 SOURCE_NODE, NODE = 1, 2

@@ -13,15 +13,15 @@ import pytest
 from tests.unit.partition_samples import NOW_MS, Leader, item, key
 from tests.unit.regional_samples import EAST, WEST, append, global_table, row, take, tombstones
 from tests.unit.router_fakes import ManualClock
-from trizone.cluster.clock import Clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import make_stamp
 from trizone.dynamo.regions import made_global, replica_of
-from trizone.storagenode.followers.reader_loop import ReaderLoop
-from trizone.storagenode.followers.region_feed import HOLD_SECONDS, WAIT_MS_MAX
-from trizone.storagenode.followers.regions import CHECKPOINT_SECONDS, Regions
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.feeds.region_feed import HOLD_SECONDS, WAIT_MS_MAX
+from trizone.storagenode.feeds.regions import CHECKPOINT_SECONDS, Regions
 from trizone.storagenode.requests import Responder
-from trizone.storagenode.state.change_readers import region_fill, region_reader
+from trizone.storagenode.state.changes.readers import region_fill, region_reader
 
 TABLE = global_table(EAST, WEST)[EAST]
 ENTRY = replica_of(TABLE, WEST)

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores

@@ -8,7 +8,7 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from trizone.cluster.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.formats import StoreUnknown

@@ -9,7 +9,8 @@ from random import Random
 import pytest
 
 from tests.simulation.simulated_disk import SimulatedDisk
-from trizone.storagenode.storage.marks import (
+from trizone.storagenode.storage.memory_store import MemoryStores
+from trizone.storagenode.storage.stop_files import (
     UNSTEADY_MAX,
     LastStop,
     count_start,
@@ -19,7 +20,6 @@ from trizone.storagenode.storage.marks import (
     mark_running,
     mark_steady,
 )
-from trizone.storagenode.storage.memory_store import MemoryStores
 
 
 @pytest.fixture

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.autoadmin_samples import CLUSTER, create, nodes, sample_catalog, sample_table
-from trizone.autoadmin.catalog import CatalogChange, with_active_tables, without_table, without_tombstones
-from trizone.autoadmin.records import MemberRecord, StateWrite
-from trizone.autoadmin.state import MemoryState
-from trizone.cluster.conflict import Conflict
+from trizone.autoadmin.catalog.changes import CatalogChange, with_active_tables, without_table, without_tombstones
+from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
+from trizone.autoadmin.consensus.state import MemoryState
+from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.regions import joined, made_global, with_entries, with_entry
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.dynamo.table_tombstones import tombstone_of, with_tombstone

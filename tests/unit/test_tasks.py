@@ -8,8 +8,8 @@ from itertools import pairwise
 import pytest
 
 from tests.simulation.virtual_loop import run_virtual
-from trizone.cluster.tasks import RESTARTS, Tasks
-from trizone.cluster.telemetry import process_registry
+from trizone.cluster.monitoring.telemetry import process_registry
+from trizone.cluster.runtime.tasks import RESTARTS, Tasks
 
 
 async def fail(error: Exception) -> None:

@@ -13,9 +13,9 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client import CollectorRegistry, Counter
 
-from trizone.cluster.loop_delay import PERIOD_SECONDS, LoopDelay
-from trizone.cluster.status_server import HEAD_BYTES_MAX, StatusServer
-from trizone.cluster.telemetry import ConsoleFormatter, JsonFormatter, process_registry, request_id
+from trizone.cluster.monitoring.status_server import HEAD_BYTES_MAX, StatusServer
+from trizone.cluster.monitoring.telemetry import ConsoleFormatter, JsonFormatter, process_registry, request_id
+from trizone.cluster.runtime.loop_delay import PERIOD_SECONDS, LoopDelay
 
 
 def _record(message: str, *arguments: object, **extra: object) -> logging.LogRecord:

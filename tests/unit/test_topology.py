@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from trizone.cluster.key_range import KeyRange
-from trizone.cluster.topology import (
+from trizone.cluster.catalog.topology import (
     REMOVALS_KEPT,
     CatalogTable,
     CatalogUpdate,
@@ -18,6 +17,7 @@ from trizone.cluster.topology import (
     Topology,
     UpdateRefused,
 )
+from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.table import KeySchema, Table
 
 LAST = b"\xff" * 16

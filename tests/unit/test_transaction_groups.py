@@ -28,12 +28,12 @@ from trizone.storagenode.replicas.damage import Damage
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.refusals import mismatch
 from trizone.storagenode.space.admission import grows_data
-from trizone.storagenode.state import commands
 from trizone.storagenode.state.addressing import range_refusal
-from trizone.storagenode.state.decisions import Answer, Propose, Repeat, Separately
-from trizone.storagenode.state.deduplication import reply_from
-from trizone.storagenode.state.transaction_commands import OnCommit
-from trizone.storagenode.state.transaction_marks import Mark
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.transactions import OnCommit
+from trizone.storagenode.state.transactions.marks import Mark
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat, Separately
+from trizone.storagenode.state.writes.deduplication import reply_from
 
 FIRST = prepare(put(item("b", 1)), add("a", 1, 100), operation_id=101, attempt="first")
 SECOND = prepare(put(item("b", 2, v={"S": "four"})), operation_id=102, attempt="second")

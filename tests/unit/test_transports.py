@@ -1,4 +1,4 @@
-"""Every transport keeps the promises of `cluster.transport`."""
+"""Every transport keeps the promises of `cluster.net.transport`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from trizone.cluster.grpc_transport import GrpcTransport
-from trizone.cluster.memory_transport import MESSAGES_WAITING_MAX, MemoryNetwork, MemoryServer, MemoryTransport
-from trizone.cluster.transport import Handlers, Stream, Transport, TransportError
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.memory_transport import MESSAGES_WAITING_MAX, MemoryNetwork, MemoryServer, MemoryTransport
+from trizone.cluster.net.transport import Handlers, Stream, Transport, TransportError
 
 
 @pytest.fixture(params=["grpc", "local", "memory"])

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 import pytest
 
-from trizone.autoadmin.catalog import Catalog, Counters, first_change
-from trizone.autoadmin.user_changes import with_user, without_user
-from trizone.cluster.convert import update_from_wire, update_to_wire
-from trizone.cluster.topology import Topology
+from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change
+from trizone.autoadmin.catalog.user_changes import with_user, without_user
+from trizone.cluster.catalog.convert import update_from_wire, update_to_wire
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo import user as users
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import AccessKey, User, decode_user, encode_user

@@ -1,1 +1,1 @@
-"""The console: a web application that is an ordinary client of a cluster. See docs/console.md."""
+"""The console: a web application that is an ordinary client of a cluster. See docs/using/console.md."""

@@ -6,9 +6,9 @@ import os
 import socket
 import sys
 
-from trizone.console.launch import TOKEN_VARIABLE
-from trizone.parent import die_with_parent
-from trizone.target import parse_endpoint
+from trizone.client.target import parse_endpoint
+from trizone.launcher.console import TOKEN_VARIABLE
+from trizone.launcher.parent import die_with_parent
 
 if __name__ == "__main__":
     die_with_parent()

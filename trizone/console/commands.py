@@ -7,9 +7,10 @@ import contextlib
 import os
 from pathlib import Path
 
-from trizone.arguments import Parser, number_between
+from trizone.cli.up import add_console_port
+from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
 from trizone.errors import CommandError
-from trizone.target import Endpoint, add_target, locate, parse_endpoint
+from trizone.local.arguments import Parser
 
 
 def add_console_command(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -20,21 +21,11 @@ def add_console_command(commands: argparse._SubParsersAction[Parser]) -> None:
     console.set_defaults(run=_console)
 
 
-def add_console_port(command: Parser) -> None:
-    """Add --console-port."""
-    command.add_argument(
-        "--console-port",
-        type=number_between(0, 65_535),
-        metavar="PORT",
-        help="0: a free one (the endpoint's port plus 100, if that is free)",
-    )
-
-
 def _console(arguments: argparse.Namespace) -> int:
-    from trizone import endpoint_client
-    from trizone.console.launch import ConsoleListener, check_installed
+    from trizone.client import endpoint_client
+    from trizone.client.status import endpoint_status
     from trizone.console.session import ConsoleSession
-    from trizone.status import endpoint_status
+    from trizone.launcher.console import ConsoleListener, check_installed
 
     check_installed()
     target = locate(arguments)
@@ -54,8 +45,8 @@ def _console(arguments: argparse.Namespace) -> int:
 
 def _endpoint_of(data: Path) -> Endpoint:
     """The port that all routers share, because copied commands name it."""
-    from trizone.data_directory import DataDirectory
-    from trizone.request_watch import router_endpoints
+    from trizone.client.status import router_endpoints
+    from trizone.local.data_directory import DataDirectory
 
     first, run = router_endpoints(data)[0], DataDirectory(data).run_file()
     return parse_endpoint(run.endpoint) if run else first

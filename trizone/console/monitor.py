@@ -9,16 +9,16 @@ from typing import Final
 
 import msgspec
 
-from trizone import endpoint_client
+from trizone.cli.fault import DEFAULT_SECONDS
+from trizone.client import endpoint_client
+from trizone.client.status import endpoint_status
+from trizone.client.target import Endpoint
+from trizone.cluster.clients.survey import PATH, QUICK_PATH
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultStatus, fault_from
-from trizone.cluster.survey import PATH, QUICK_PATH
 from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes
 from trizone.errors import CommandError
-from trizone.fault_commands import DEFAULT_SECONDS
 from trizone.faults import ANSWER_S
-from trizone.status import endpoint_status
-from trizone.target import Endpoint
 
 EVENTS_KEPT: Final = 100
 QUICK_SURVEYS_MAX: Final = 20

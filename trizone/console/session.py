@@ -10,16 +10,16 @@ from typing import Any, Final
 
 import msgspec
 
-from trizone import endpoint_client
-from trizone.api_client import UNSIGNED, ApiClient
-from trizone.cluster import hot_keys
+from trizone.cli.table_files.schema import schema_of
+from trizone.client import endpoint_client
+from trizone.client.api_client import UNSIGNED, ApiClient
+from trizone.client.target import Endpoint
+from trizone.cluster.monitoring import hot_keys
 from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
 from trizone.console.model.table_view import TableDetails, create_request
 from trizone.console.monitor import ClusterMonitor
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.table_files.schema import schema_of
-from trizone.target import Endpoint
 
 CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")

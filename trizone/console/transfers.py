@@ -11,11 +11,11 @@ from typing import Final
 
 import orjson
 
-from trizone.api_client import ApiClient
+from trizone.client.api_client import ApiClient
 from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
-from trizone.router.formats.typed_csv import Column, columns_of, header_line, item_line
+from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
 
 CSV_COLUMNS_MAX: Final = 16_384
 """The most that Excel opens."""

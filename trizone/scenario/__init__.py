@@ -1,1 +1,1 @@
-"""Runs a program through a timeline of faults, and reports what it saw. See docs/scenarios.md."""
+"""Runs a program through a timeline of faults, and reports what it saw. See docs/using/scenarios.md."""

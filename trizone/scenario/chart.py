@@ -6,8 +6,8 @@ import math
 from collections.abc import Iterable, Iterator
 from html import escape
 
+from trizone.local.terminal import printable
 from trizone.scenario.verdicts import ScenarioRun
-from trizone.terminal import printable
 
 WIDTH, LEFT, RIGHT = 960, 52, 936
 LANE, PANEL, GAP = 28, 76, 38

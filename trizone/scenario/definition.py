@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Meta
 
 from trizone.cluster.faults.model import Fault, FaultError, fault_from
-from trizone.cluster.text_files import TextError, closest, parse_toml, suggestion
+from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
 from trizone.errors import CommandError
 
 LIBRARY = Path(__file__).with_name("library")

@@ -10,11 +10,11 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from trizone.ports import HOST
-from trizone.router.content_coding import decompress
-from trizone.router.http import BODY_MAX
+from trizone.client.target import parse_endpoint
+from trizone.local.ports import HOST
+from trizone.router.http.content_coding import decompress
+from trizone.router.http.server import BODY_MAX
 from trizone.scenario.history import SeenRequest, seen
-from trizone.target import parse_endpoint
 
 
 class RecordingProxy(ThreadingHTTPServer):

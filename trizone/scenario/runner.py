@@ -17,13 +17,13 @@ import orjson
 from trizone.errors import CommandError
 from trizone.faults import FaultError, Faults
 from trizone.in_process import Cluster
+from trizone.launcher.supervisor import how_it_ended
 from trizone.router.faults.matching import ITEM_OPERATIONS
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit, TableContent, audit
 from trizone.scenario.history import calls_of
 from trizone.scenario.proxy import RecordingProxy
 from trizone.scenario.verdicts import FaultSpan, ScenarioRun
-from trizone.supervisor import how_it_ended
 
 POLL_S = 0.02
 FIRST_REQUEST_S = 120.0

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from trizone.cluster.faults.model import REQUEST_KINDS, Fault
+from trizone.launcher.supervisor import how_it_ended
+from trizone.local.terminal import counted
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit
 from trizone.scenario.history import CallAttempt, SeenRequest
-from trizone.supervisor import how_it_ended
-from trizone.terminal import counted
 
 
 @dataclass

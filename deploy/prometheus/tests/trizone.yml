@@ -24,7 +24,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "1 partitions of us-east-1 have no leader that serves"
-              runbook_url: docs/troubleshooting.md#trizonepartitionwithoutleader
+              runbook_url: docs/using/troubleshooting.md#trizonepartitionwithoutleader
   - name: TrizonePartitionWithoutLeader stays silent
     interval: 1m
     input_series:
@@ -49,7 +49,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "No router answers: clients cannot connect"
-              runbook_url: docs/troubleshooting.md#trizonenorouter
+              runbook_url: docs/using/troubleshooting.md#trizonenorouter
   - name: TrizoneNoRouter stays silent
     interval: 1m
     input_series:
@@ -71,7 +71,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "Two per cent of a month's errors (99.99 % availability) happened within an hour"
-              runbook_url: docs/troubleshooting.md#trizoneerrorbudgetburnsfast
+              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsfast
   - name: TrizoneErrorBudgetBurnsFast stays silent
     interval: 1m
     input_series:
@@ -93,7 +93,7 @@ tests:
           - exp_labels: { severity: ticket }
             exp_annotations:
               summary: "Five per cent of a month's errors (99.99 % availability) happened within six hours"
-              runbook_url: docs/troubleshooting.md#trizoneerrorbudgetburnsslowly
+              runbook_url: docs/using/troubleshooting.md#trizoneerrorbudgetburnsslowly
   - name: TrizoneErrorBudgetBurnsSlowly stays silent
     interval: 1m
     input_series:
@@ -117,7 +117,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "One request in a hundred takes longer than 950ms"
-              runbook_url: docs/troubleshooting.md#trizonerequestsslow
+              runbook_url: docs/using/troubleshooting.md#trizonerequestsslow
   - name: TrizoneRequestsSlow stays silent
     interval: 1m
     input_series:
@@ -140,7 +140,7 @@ tests:
           - exp_labels: { severity: page, instance: r1 }
             exp_annotations:
               summary: "Router r1 refuses requests for overload"
-              runbook_url: docs/troubleshooting.md#trizoneoverloaded
+              runbook_url: docs/using/troubleshooting.md#trizoneoverloaded
   - name: TrizoneOverloaded stays silent
     interval: 1m
     input_series:
@@ -158,7 +158,7 @@ tests:
           - exp_labels: { severity: ticket, job: "router", instance: "r1:9090" }
             exp_annotations:
               summary: "Router r1:9090 does not answer"
-              runbook_url: docs/troubleshooting.md#trizonerouterdown
+              runbook_url: docs/using/troubleshooting.md#trizonerouterdown
   - name: TrizoneRouterDown stays silent
     interval: 1m
     input_series:
@@ -179,7 +179,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1, error: "InvalidSignatureException" }
             exp_annotations:
               summary: "2 requests a second are refused with InvalidSignatureException"
-              runbook_url: docs/troubleshooting.md#trizonesignaturesrefused
+              runbook_url: docs/using/troubleshooting.md#trizonesignaturesrefused
   - name: TrizoneSignaturesRefused stays silent
     interval: 1m
     input_series:
@@ -203,7 +203,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "1 storage nodes of us-east-1 do not report: one more in another zone may stop partitions"
-              runbook_url: docs/troubleshooting.md#trizonenodemissing
+              runbook_url: docs/using/troubleshooting.md#trizonenodemissing
   - name: TrizoneNodeMissing stays silent
     interval: 1m
     input_series:
@@ -233,7 +233,7 @@ tests:
           - exp_labels: { severity: page, region: us-east-1 }
             exp_annotations:
               summary: "2 replicas of us-east-1 are nowhere"
-              runbook_url: docs/troubleshooting.md#trizonereplicamissing
+              runbook_url: docs/using/troubleshooting.md#trizonereplicamissing
   - name: TrizoneReplicaMissing stays silent
     interval: 1m
     input_series:
@@ -259,7 +259,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "2 partitions want a replica on a live node"
-              runbook_url: docs/troubleshooting.md#trizonepartitiondegraded
+              runbook_url: docs/using/troubleshooting.md#trizonepartitiondegraded
   - name: TrizonePartitionDegraded stays silent
     interval: 1m
     input_series:
@@ -281,7 +281,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "3 partitions have two replicas in one zone, as another zone has no node left"
-              runbook_url: docs/troubleshooting.md#trizonezoneshared
+              runbook_url: docs/using/troubleshooting.md#trizonezoneshared
   - name: TrizoneZoneShared stays silent
     interval: 1m
     input_series:
@@ -302,7 +302,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "n1:9090" }
             exp_annotations:
               summary: "1 replicas on n1:9090 wait for a snapshot"
-              runbook_url: docs/troubleshooting.md#trizonerebuildtakeslong
+              runbook_url: docs/using/troubleshooting.md#trizonerebuildtakeslong
   - name: TrizoneRebuildTakesLong stays silent
     interval: 1m
     input_series:
@@ -325,7 +325,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1, table: "orders", partition: "7", instance: "n2:9090" }
             exp_annotations:
               summary: "Partition 7 of orders lacks 20000 entries on n2:9090"
-              runbook_url: docs/troubleshooting.md#trizonereplicationlag
+              runbook_url: docs/using/troubleshooting.md#trizonereplicationlag
   - name: TrizoneReplicationLag stays silent
     interval: 1m
     input_series:
@@ -348,7 +348,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "n1:9090" }
             exp_annotations:
               summary: "n1:9090 has not applied 20000 entries of its log"
-              runbook_url: docs/troubleshooting.md#trizoneapplylag
+              runbook_url: docs/using/troubleshooting.md#trizoneapplylag
   - name: TrizoneApplyLag stays silent
     interval: 1m
     input_series:
@@ -371,7 +371,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "Leaders changed 20 times in ten minutes"
-              runbook_url: docs/troubleshooting.md#trizoneleadersmove
+              runbook_url: docs/using/troubleshooting.md#trizoneleadersmove
   - name: TrizoneLeadersMove stays silent
     interval: 1m
     input_series:
@@ -394,7 +394,7 @@ tests:
           - exp_labels: { severity: ticket, kind: "row", instance: "n1:9090" }
             exp_annotations:
               summary: "The scrub on n1:9090 found rows that are not what was written (row)"
-              runbook_url: docs/troubleshooting.md#trizonescrubmismatch
+              runbook_url: docs/using/troubleshooting.md#trizonescrubmismatch
   - name: TrizoneScrubMismatch stays silent
     interval: 1m
     input_series:
@@ -414,7 +414,7 @@ tests:
           - exp_labels: { severity: page, instance: "n1:9090" }
             exp_annotations:
               summary: "1 replicas on n1:9090 are damaged, and no other one is whole"
-              runbook_url: docs/troubleshooting.md#trizonereplicabeyondrepair
+              runbook_url: docs/using/troubleshooting.md#trizonereplicabeyondrepair
   - name: TrizoneReplicaBeyondRepair stays silent
     interval: 1m
     input_series:
@@ -435,7 +435,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1, table: "orders", index: "by-who" }
             exp_annotations:
               summary: "Index by-who of orders is 1m 30s behind"
-              runbook_url: docs/troubleshooting.md#trizoneindexlag
+              runbook_url: docs/using/troubleshooting.md#trizoneindexlag
   - name: TrizoneIndexLag stays silent
     interval: 1m
     input_series:
@@ -456,7 +456,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "n1:9090" }
             exp_annotations:
               summary: "The disk of n1:9090 is nearly full, or will be within four hours"
-              runbook_url: docs/troubleshooting.md#trizonedisknearlyfull
+              runbook_url: docs/using/troubleshooting.md#trizonedisknearlyfull
   - name: TrizoneDiskNearlyFull stays silent
     interval: 1m
     input_series:
@@ -476,7 +476,7 @@ tests:
           - exp_labels: { severity: page, instance: "n1:9090" }
             exp_annotations:
               summary: "n1:9090 refuses writes that grow the data: its disk, or its log, is full"
-              runbook_url: docs/troubleshooting.md#trizonewritesrefused
+              runbook_url: docs/using/troubleshooting.md#trizonewritesrefused
   - name: TrizoneWritesRefused stays silent
     interval: 1m
     input_series:
@@ -497,7 +497,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "n1:9090" }
             exp_annotations:
               summary: "The log of n1:9090 has 90% of its bound"
-              runbook_url: docs/troubleshooting.md#trizonelogdoesnotshrink
+              runbook_url: docs/using/troubleshooting.md#trizonelogdoesnotshrink
   - name: TrizoneLogDoesNotShrink stays silent
     interval: 1m
     input_series:
@@ -520,7 +520,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "n1:9090" }
             exp_annotations:
               summary: "The disk of n1:9090 takes 992ms to sync a batch of the log"
-              runbook_url: docs/troubleshooting.md#trizoneflushslow
+              runbook_url: docs/using/troubleshooting.md#trizoneflushslow
   - name: TrizoneFlushSlow stays silent
     interval: 1m
     input_series:
@@ -542,7 +542,7 @@ tests:
           - exp_labels: { severity: ticket, job: "router", instance: "r1:9090" }
             exp_annotations:
               summary: "router r1:9090 is too busy: its event loop was 750ms late"
-              runbook_url: docs/troubleshooting.md#trizoneloopdelayed
+              runbook_url: docs/using/troubleshooting.md#trizoneloopdelayed
   - name: TrizoneLoopDelayed stays silent
     interval: 1m
     input_series:
@@ -562,7 +562,7 @@ tests:
           - exp_labels: { severity: ticket, job: "storagenode", instance: "n1:9090" }
             exp_annotations:
               summary: "storagenode n1:9090 was started 3 times in 15 minutes"
-              runbook_url: docs/troubleshooting.md#trizoneprocessrestarts
+              runbook_url: docs/using/troubleshooting.md#trizoneprocessrestarts
   - name: TrizoneProcessRestarts stays silent
     interval: 1m
     input_series:
@@ -585,7 +585,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "No member of auto-admin leads: tables cannot be changed and nothing is repaired; reads and writes go on"
-              runbook_url: docs/troubleshooting.md#trizoneautoadminwithoutleader
+              runbook_url: docs/using/troubleshooting.md#trizoneautoadminwithoutleader
   - name: TrizoneAutoAdminWithoutLeader stays silent
     interval: 1m
     input_series:
@@ -612,7 +612,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1, job: "router", instance: "r1:9090" }
             exp_annotations:
               summary: "router r1:9090 does not follow changes of tables and placement"
-              runbook_url: docs/troubleshooting.md#trizonecatalogbehind
+              runbook_url: docs/using/troubleshooting.md#trizonecatalogbehind
   - name: TrizoneCatalogBehind stays silent
     interval: 1m
     input_series:
@@ -637,7 +637,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "The archive is 10m 30s behind"
-              runbook_url: docs/troubleshooting.md#trizonearchivelag
+              runbook_url: docs/using/troubleshooting.md#trizonearchivelag
   - name: TrizoneArchiveLag stays silent
     interval: 1m
     input_series:
@@ -659,7 +659,7 @@ tests:
           - exp_labels: { severity: ticket, region: us-east-1 }
             exp_annotations:
               summary: "2 objects in the archive are damaged"
-              runbook_url: docs/troubleshooting.md#trizonearchivedamaged
+              runbook_url: docs/using/troubleshooting.md#trizonearchivedamaged
   - name: TrizoneArchiveDamaged stays silent
     interval: 1m
     input_series:
@@ -680,7 +680,7 @@ tests:
           - exp_labels: { severity: ticket, instance: "admin-1" }
             exp_annotations:
               summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
-              runbook_url: docs/troubleshooting.md#trizonearchivefailing
+              runbook_url: docs/using/troubleshooting.md#trizonearchivefailing
   - name: TrizoneArchiveFailing stays silent
     interval: 1m
     input_series:
@@ -700,7 +700,7 @@ tests:
           - exp_labels: { severity: ticket, table: "orders", receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "eu-west-1 is 2m 0s behind in orders"
-              runbook_url: docs/troubleshooting.md#trizoneregionlag
+              runbook_url: docs/using/troubleshooting.md#trizoneregionlag
   - name: TrizoneRegionLag stays silent
     interval: 1m
     input_series:
@@ -720,7 +720,7 @@ tests:
           - exp_labels: { severity: page, receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "The replicators of eu-west-1 do not answer"
-              runbook_url: docs/troubleshooting.md#trizoneregionunreachable
+              runbook_url: docs/using/troubleshooting.md#trizoneregionunreachable
   - name: TrizoneRegionUnreachable stays silent
     interval: 1m
     input_series:
@@ -740,7 +740,7 @@ tests:
           - exp_labels: { severity: page, table: "orders", receiving_region: "eu-west-1" }
             exp_annotations:
               summary: "eu-west-1 takes no changes of orders: clocks differ by more than a minute"
-              runbook_url: docs/troubleshooting.md#trizoneregionclockahead
+              runbook_url: docs/using/troubleshooting.md#trizoneregionclockahead
   - name: TrizoneRegionClockAhead stays silent
     interval: 1m
     input_series:

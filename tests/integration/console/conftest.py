@@ -5,9 +5,9 @@ import contextlib
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import CHROMIUM, chromium
-from trizone.api_client import ApiClient
-from trizone.target import parse_endpoint
+from bench.harness.browser import CHROMIUM, chromium
+from trizone.client.api_client import ApiClient
+from trizone.client.target import parse_endpoint
 
 
 @pytest.fixture(scope="module")  # Playwright's event loop must end before any asynchronous test

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import ANNOUNCEMENT, visit
+from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, DIGITS, MARKUP, key, new_table, stored
 from tests.integration.console.user import choose, fill, press, section, submit, tab_to, upload, write_item
 from tests.integration.launching import eventually, running

@@ -13,13 +13,13 @@ from tests.clients.environments import CLIENTS, HOME, Client, NotHereError, prep
 from tests.integration.console.samples import ATTRIBUTES, BINARY, QUOTES, key, new_table, stored
 from tests.integration.launching import eventually
 from trizone import Cluster
+from trizone.client.target import parse_endpoint
 from trizone.console.model import forms, item_actions, paging, stream_tail
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.item_actions import Criterion
 from trizone.console.model.snippets import snippets
 from trizone.console.session import ConsoleSession
 from trizone.dynamo.errors import ApiError
-from trizone.target import parse_endpoint
 
 KNOWN = {client.name: client for client in CLIENTS}
 TOOLS = {

@@ -8,7 +8,7 @@ import sys
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import ANNOUNCEMENT, running_console, visit
+from bench.harness.browser import ANNOUNCEMENT, running_console, visit
 from tests.integration.console.user import fill, press, submit, upload
 from tests.integration.launching import running
 

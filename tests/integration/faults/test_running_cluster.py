@@ -13,8 +13,8 @@ import pytest
 from tests.integration.faults.programs import NO_RETRIES, create_table, ids, put
 from tests.integration.launching import eventually, is_alive, running
 from trizone.__main__ import main
-from trizone.data_directory import DataDirectory
 from trizone.faults import FaultError, Faults
+from trizone.local.data_directory import DataDirectory
 
 ADMIN, USER = ("TRIZEXAMPLEEXAMPLE01", "the admin's secret"), ("TRIZEXAMPLEEXAMPLE02", "the user's secret")
 NODE = "us-east-1a-1"

@@ -11,10 +11,10 @@ from trizone.dynamo import codec
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.table import Table
 from trizone.replication.messages import NORMAL
-from trizone.storagenode.followers.index_feed import image_of
+from trizone.storagenode.feeds.index_feed import image_of
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.index_commands import IndexWriteCommand
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 
 
 def wrong_indexes(cluster: SimulatedCluster) -> Iterator[str]:

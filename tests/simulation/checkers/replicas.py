@@ -8,25 +8,25 @@ from contextlib import closing
 from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
-from trizone.cluster.topology import Partition, PartitionState, Topology
 from trizone.dynamo import codec
 from trizone.dynamo.values import load
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.state import commands
-from trizone.storagenode.state.index_commands import IndexWriteCommand
-from trizone.storagenode.state.regional_commands import RegionalCommand
-from trizone.storagenode.state.transaction_commands import (
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.indexes import IndexWriteCommand
+from trizone.storagenode.state.commands.regions import RegionalCommand
+from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
+from trizone.storagenode.state.commands.transactions import (
     FinishCommand,
     MarkedItem,
     OnCommit,
     PrepareCommand,
 )
-from trizone.storagenode.state.transaction_group_commands import CommitsCommand, PreparesCommand
-from trizone.storagenode.state.transaction_marks import Mark
-from trizone.storagenode.state.writes_command import WritesCommand
+from trizone.storagenode.state.commands.writes import WritesCommand
+from trizone.storagenode.state.transactions.marks import Mark
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
 

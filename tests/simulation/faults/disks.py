@@ -12,7 +12,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.simulation.checkers.replicas import replicas_of, topology_of
-from trizone.cluster.topology import PartitionState
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from tests.simulation.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.faults.disks import unlucky_node
-from trizone.cluster.transport import UnaryHandler
+from trizone.cluster.net.transport import UnaryHandler
 from trizone.cluster.wire import admin_pb2
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from tests.simulation.checkers.replicas import owners_of
 from tests.simulation.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.faults.members import call_admin
 from tests.simulation.faults.storm import Storm
-from trizone.cluster.splits import SPLIT_METHOD
+from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.keys import HASH_SIZE, next_key
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -22,7 +22,7 @@ from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, Storm
 from tests.simulation.shape import Shape, draw_shape
 from tests.simulation.simulated_machine import START_OF_TIME, SimulatedClock
 from trizone.autoadmin.archive.backups import BackupKeeper
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 
 TABLE = "ledger"
 KEYS = 40

@@ -25,17 +25,17 @@ from tests.simulation.scenarios.scenario import Failed, started
 from tests.simulation.shape import Shape
 from tests.simulation.simulated_machine import SimulatedClock
 from tests.simulation.virtual_loop import run_virtual
+from trizone.cli.cluster_backups.sources import TablePast, backups_of
+from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.names import OBJECT
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod
-from trizone.cluster.jobs import JOBS
+from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.objects.memory import MemoryObjectStorage, MemoryObjectStore
 from trizone.cluster.objects.store import ObjectStoreError
-from trizone.cluster_backups.sources import TablePast, backups_of
-from trizone.cluster_backups.verify import ArchiveCheck
 
 TABLE = "ledger"
 KEYS = 12

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from trizone.__main__ import main
-from trizone.certificates import now
 from trizone.cluster.configuration import read_settings
-from trizone.cluster.sealing import read_keyring
+from trizone.cluster.security.secrets import read_keyring
+from trizone.cluster.security.tls import TlsCredentials, TlsError, TlsFiles
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.tls import TlsCredentials, TlsError, TlsFiles
+from trizone.local.certificates import now
 from trizone.router.access.credentials_file import read_credentials
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.composition import leaders_for, zones_of
-from trizone.data_directory import ClusterFile
+from trizone.launcher.composition import leaders_for, zones_of
+from trizone.local.data_directory import ClusterFile
 
 
 @pytest.mark.parametrize(

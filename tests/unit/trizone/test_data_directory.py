@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from trizone.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
 from trizone.errors import CommandError
-from trizone.launcher import found_or_founded
-from trizone.up_options import UpOptions
+from trizone.launcher.launcher import found_or_founded
+from trizone.launcher.options import UpOptions
+from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
 
 
 @pytest.fixture

@@ -9,16 +9,16 @@ import time
 import pytest
 
 from trizone.__main__ import main
+from trizone.cli.user import read_policy
 from trizone.cluster.configuration import parse_settings, read_settings
-from trizone.cluster.https import HttpsContext
-from trizone.cluster.random_source import SystemRandom
-from trizone.cluster.sealing import SealError, check_private, make_key_file, read_keyring
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.https import HttpsContext
+from trizone.cluster.security.secrets import SealError, check_private, make_key_file, read_keyring
+from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.cluster.settings import RouterSettings, SettingsError
-from trizone.cluster.tls import TlsCredentials, TlsFiles
 from trizone.errors import CommandError
+from trizone.launcher.tls import make_certificates
 from trizone.router.access.credentials_file import read_credentials
-from trizone.tls import make_certificates
-from trizone.user_commands import read_policy
 
 
 @pytest.fixture(params=["utf-8", "utf-8-sig", "utf-16"])

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from trizone import log_tail
-from trizone.log_tail import LogTail, warning_in
+from trizone.launcher import log_tail
+from trizone.launcher.log_tail import LogTail, warning_in
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,10 @@ import subprocess
 
 import pytest
 
-from trizone import background
 from trizone.__main__ import main
-from trizone.data_directory import ClusterFile, DataDirectory, RunFile
-from trizone.logs import LogReader
+from trizone.launcher import background
+from trizone.launcher.logs import LogReader
+from trizone.local.data_directory import ClusterFile, DataDirectory, RunFile
 
 
 @pytest.fixture

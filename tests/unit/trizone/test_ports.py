@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from trizone import ports
 from trizone.errors import CommandError
+from trizone.local import ports
 
 
 def test_new_ports_are_free_and_differ() -> None:

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from trizone.data_directory import ProcessRecord
-from trizone.readiness import http_get, is_ready, wait_until_ready
+from trizone.launcher.readiness import http_get, is_ready, wait_until_ready
+from trizone.local.data_directory import ProcessRecord
 
 
 class Pages:

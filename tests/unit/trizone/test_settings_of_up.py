@@ -7,11 +7,11 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.cluster.settings import RouterSettings, StorageNodeSettings
-from trizone.composition import ProcessSpec, with_settings
-from trizone.data_directory import DataDirectory, ProcessRecord
 from trizone.errors import CommandError
-from trizone.launcher import Launcher, found_or_founded
-from trizone.up_options import UpOptions
+from trizone.launcher.composition import ProcessSpec, with_settings
+from trizone.launcher.launcher import Launcher, found_or_founded
+from trizone.launcher.options import UpOptions
+from trizone.local.data_directory import DataDirectory, ProcessRecord
 
 
 def member(settings: RouterSettings | StorageNodeSettings) -> ProcessSpec:

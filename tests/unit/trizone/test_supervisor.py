@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from trizone import supervisor
-from trizone.supervisor import STEADY_S, Backoff, Child, Command, how_it_ended, last_line
+from trizone.launcher import supervisor
+from trizone.launcher.supervisor import STEADY_S, Backoff, Child, Command, how_it_ended, last_line
 
 SLEEPER = (
     "import signal, sys; signal.signal(signal.SIGTERM, lambda *_: sys.exit(0)); print('up', flush=True); signal.pause()"
@@ -162,8 +162,9 @@ async def test_a_child_that_cannot_be_started_yet_is_tried_again(tmp_path: Path)
 
 PARENT = """
 import os, subprocess, sys
-from trizone.parent import PARENT_VARIABLE
-child = "from trizone.parent import *; import signal; die_with_parent(); print('up', flush=True); signal.pause()"
+from trizone.launcher.parent import PARENT_VARIABLE
+child = "from trizone.launcher.parent import *; import signal
+die_with_parent(); print('up', flush=True); signal.pause()"
 running = subprocess.Popen([sys.executable, "-c", child], env={**os.environ, PARENT_VARIABLE: str(os.getpid())})
 print(running.pid, flush=True)
 running.wait()
@@ -181,7 +182,7 @@ def test_a_child_dies_with_its_launcher() -> None:
 
 
 def test_a_child_that_comes_too_late_for_its_launcher_does_not_start() -> None:
-    program = "from trizone.parent import die_with_parent; die_with_parent(); print('up')"
+    program = "from trizone.launcher.parent import die_with_parent; die_with_parent(); print('up')"
     environment = {**os.environ, "TRIZONE_PARENT": "1"}
     ended = subprocess.run(
         [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=False

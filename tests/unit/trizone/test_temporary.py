@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from trizone import temporary
+from trizone.local import temporary
 
 MAKER = """
 import signal, sys

@@ -8,21 +8,21 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.__main__ import main
+from trizone.client.endpoint_client import signed_headers
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError
-from trizone.composition import overridden
-from trizone.data_directory import DataDirectory
-from trizone.endpoint_client import signed_headers
 from trizone.errors import CommandError
-from trizone.logs import show_logs
-from trizone.regions import region_ports
-from trizone.up_options import UpOptions, check_options
+from trizone.launcher.composition import overridden
+from trizone.launcher.logs import show_logs
+from trizone.launcher.options import UpOptions, check_options
+from trizone.launcher.regions import region_ports
+from trizone.local.data_directory import DataDirectory
 
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "t", "AWS_REGION": "r"}
 
 
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
-    monkeypatch.setattr("trizone.endpoint_client.time", SimpleNamespace(time=lambda: 1e9))
+    monkeypatch.setattr("trizone.client.endpoint_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
     assert signed_headers("h", "/", from_windows) == signed_headers("h", "/", KEYS)
 

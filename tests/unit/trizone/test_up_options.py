@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from trizone.cluster.image import MARKER, START_VARIABLE, started_by_image
-from trizone.data_directory import ClusterFile, DataDirectory
+from trizone.cluster.runtime.image import MARKER, START_VARIABLE, started_by_image
 from trizone.errors import CommandError
-from trizone.greeting import Started, greeting
-from trizone.up_options import UpOptions, check_options
+from trizone.launcher.greeting import Started, greeting
+from trizone.launcher.options import UpOptions, check_options
+from trizone.local.data_directory import ClusterFile, DataDirectory
 
 
 def refusal(*folders, **options):

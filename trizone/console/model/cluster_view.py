@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from trizone.client.status_model import PartitionStatus, Status, health_of
 from trizone.cluster.faults.model import FaultStatus
 from trizone.console.model.cells import UNKNOWN, Cells, badge, count_text, rate_text, share, size_text, table_link
 from trizone.console.model.table_view import key_label
-from trizone.status_model import PartitionStatus, Status, health_of
-from trizone.terminal import counted
+from trizone.local.terminal import counted
 
 REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from trizone.cluster.hot_keys import CAPACITY_STEP_SECONDS, HotKey, HotKeys
+from trizone.cluster.monitoring.hot_keys import CAPACITY_STEP_SECONDS, HotKey, HotKeys
 from trizone.console.model.actions import Json, TableDefinition
 from trizone.console.model.cells import (
     UNKNOWN,

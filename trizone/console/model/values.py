@@ -9,7 +9,7 @@ from typing import Final
 
 from trizone.console.model.cells import Cells, GridCell
 from trizone.dynamo.values import AttributeValue, Item, canonical_item, canonical_value
-from trizone.router.formats.plain_json import parse_exact, parse_plain, plain_text
+from trizone.formats.plain_json import parse_exact, parse_plain, plain_text
 
 TYPES: Final = {"S": "String", "N": "Number", "B": "Binary"}
 CELL_LENGTH_MAX: Final = 200

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nicegui import ui
 
-from trizone.cluster.hot_keys import HotKeys
+from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.console.model.table_view import capacity_chart, capacity_totals, hot_key_rows
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid

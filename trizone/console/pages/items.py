@@ -18,7 +18,7 @@ from trizone.console.pages.table_header import TableHeader
 from trizone.console.pages.transfer_dialogs import ExportDialog, ImportDialog
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, show_document, text
 from trizone.dynamo.values import Item
-from trizone.terminal import counted
+from trizone.local.terminal import counted
 
 
 async def items_tab(header: TableHeader) -> None:

@@ -16,7 +16,7 @@ from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, sheet, text, text_field
 from trizone.console.session import ConsoleSession
 from trizone.console.transfers import SearchExport, import_words, run_import
-from trizone.terminal import counted
+from trizone.local.terminal import counted
 
 PREFIX = "trizone-console-"
 

@@ -11,10 +11,10 @@ from typing import Generic, TypeVar
 from nicegui import ui
 from nicegui.elements.mixins.text_element import TextElement
 
+from trizone.client.endpoint_client import ADVICE
 from trizone.console.model.cells import badge
 from trizone.console.session import EXPECTED_ERRORS
 from trizone.dynamo.errors import ApiError
-from trizone.endpoint_client import ADVICE
 
 T = TypeVar("T")
 MESSAGE_LENGTH_MAX = 1_000

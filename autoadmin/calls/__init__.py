@@ -1,0 +1,1 @@
+"""Serves the calls that change tables, users, nodes and records."""

@@ -1,0 +1,198 @@
+"""Creates, updates and deletes tables for routers."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+
+import msgspec
+
+from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.archive.needs import with_system_backup
+from trizone.autoadmin.archive.service import ArchiveService
+from trizone.autoadmin.catalog.changes import (
+    Catalog,
+    CatalogChange,
+    Placement,
+    added_indexes,
+    check_new_table,
+    with_changed_table,
+    with_new_table,
+    without_table,
+    without_tombstones,
+)
+from trizone.autoadmin.catalog.record_changes import with_swapped_record
+from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
+from trizone.autoadmin.executor import Control, Make
+from trizone.autoadmin.jobs import with_index_jobs
+from trizone.autoadmin.plans.planner import initial_partitions, place_tables
+from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room
+from trizone.cluster.catalog.convert import record_from_wire, table_to_wire
+from trizone.cluster.catalog.topology import CatalogTable, Topology
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.errors import ApiError, internal
+from trizone.dynamo.table import Index, Table, decode_table
+
+REPORTS_SECONDS, REPORTS_STEP_SECONDS = 2.0, 0.05
+"""How long new partitions wait for enough nodes to report, as these do soon after auto-admin starts or fails over."""
+
+_log = logging.getLogger(__name__)
+
+Reply = admin_pb2.TableReply
+
+
+class Tables:
+    """The calls. Each answers with the table's record, or with the type and text of a DynamoDB error.
+
+    They raise NotLeader and LeadershipLost, as `Control.change` does."""
+
+    def __init__(
+        self, control: Control, adoption: Adoption, settings: AutoAdminSettings, clock: Clock, archive: ArchiveService
+    ) -> None:
+        self._archive = archive
+        self._clock = clock
+        self._control = control
+        self._adoption = adoption
+        self._settings = settings
+
+    async def create(self, message: bytes) -> bytes:
+        """Admin/CreateTable. Answers once the table is ACTIVE; still CREATING when that takes too long."""
+        return await self._answer(message, self._create)
+
+    async def update(self, message: bytes) -> bytes:
+        """Admin/UpdateTable."""
+        return await self._answer(message, self._update)
+
+    async def delete(self, message: bytes) -> bytes:
+        """Admin/DeleteTable. Answers with the last description, in status DELETING."""
+        return await self._answer(message, self._delete)
+
+    async def drop_tombstones(self, message: bytes) -> bytes:
+        """Admin/DropTombstones. Answers without a table."""
+        return await self._answer(message, self._drop_tombstones)
+
+    async def _answer(self, message: bytes, work: Callable[[admin_pb2.TableRequest], Awaitable[Reply]]) -> bytes:
+        request = admin_pb2.TableRequest.FromString(message)
+        try:
+            self._check(request)
+            reply = await work(request)
+        except ApiError as error:
+            reply = self._error(error)
+        except (NotLeader, LeadershipLost):
+            raise
+        except Exception:  # such as a full disk: fail the call and log the cause
+            _log.exception("the catalog could not be changed for table %s", request.name)
+            reply = self._error(internal())
+        return reply.SerializeToString()
+
+    def _check(self, request: admin_pb2.TableRequest) -> None:
+        if request.cluster_id != self._settings.cluster_id:
+            raise internal(f"This auto-admin is of cluster {self._settings.cluster_id}, not of {request.cluster_id}.")
+        self._adoption.check()
+
+    def _error(self, error: ApiError) -> Reply:
+        epoch, version = self._control.topology.at
+        return Reply(epoch=epoch, version=version, error_type=error.type, error_message=error.message)
+
+    async def _create(self, request: admin_pb2.TableRequest) -> Reply:
+        wanted = decode_table(request.definition)
+
+        def make(catalog: Catalog) -> CatalogChange | None:
+            if wanted.internal and catalog.topology.internal_table(wanted.internal) is not None:
+                return None  # another router was first
+            known = catalog.topology.table_named(wanted.name)
+            if known is not None and wanted.table_id and known.table_id == wanted.table_id:
+                return None  # this same call created it under the previous leader
+            check_new_table(catalog.topology, wanted)
+            placements, *of_indexes = self._place(catalog, wanted, wanted.global_indexes, with_table=True)
+            change = with_new_table(catalog, wanted, placements, of_indexes)
+            has_record = request.HasField("record")
+            return with_swapped_record(catalog, record_from_wire(request.record), change) if has_record else change
+
+        topology = await self._grow(make)
+        made = topology.internal_table(wanted.internal) if wanted.internal else topology.table_named(wanted.name)
+        assert made is not None
+        _log.info("table %s is made, with id %d", made.name or made.internal, made.id)
+        await self._until_active(made)
+        record = self._control.topology.tables.get(made.id)
+        if record is None:
+            raise internal("The table was deleted while it was being made.")
+        return self._reply(record, self._control.topology)
+
+    async def _grow(self, make: Make) -> Topology:
+        until = asyncio.get_running_loop().time() + REPORTS_SECONDS
+        while True:
+            try:
+                return await self._control.grow(make)
+            except TooFewZonesError:
+                if asyncio.get_running_loop().time() >= until:
+                    raise
+            await asyncio.sleep(REPORTS_STEP_SECONDS)
+            self._adoption.check()
+
+    def _place(
+        self, catalog: Catalog, table: Table, indexes: Sequence[Index], *, with_table: bool = False
+    ) -> list[tuple[Placement, ...]]:
+        """Places for the partitions of the table, if asked for, and of its indexes."""
+        owners = (None, *indexes) if with_table else indexes
+        counts = [initial_partitions(catalog.topology, self._settings, table, index) for index in owners]
+        live, short = self._control.live(), self._control.view.short_of_space()
+        nodes = nodes_with_room(catalog.topology, live, short, internal=bool(table.internal))
+        absent = absent_nodes(catalog.topology, self._control.view, self._control.now(), self._settings.replace_after)
+        return place_tables(catalog.topology, nodes, counts, self._settings.leaders, absent)
+
+    async def _until_active(self, made: Table) -> None:
+        def decided(topology: Topology) -> bool:
+            table = topology.table(made.id)
+            return table is None or table.status == "ACTIVE"
+
+        try:
+            async with asyncio.timeout(self._settings.create_timeout):
+                await self._control.until(decided)
+        except TimeoutError:
+            _log.warning("table %s is not led everywhere after %g s", made.name, self._settings.create_timeout)
+
+    async def _update(self, request: admin_pb2.TableRequest) -> Reply:
+        wanted = decode_table(request.definition)
+
+        def make(catalog: Catalog) -> CatalogChange:
+            added = added_indexes(catalog.topology, request.name, wanted)
+            placements = self._place(catalog, wanted, added) if added else []
+            change = with_changed_table(
+                catalog, request.name, wanted, request.schema_version, request.table_version, placements
+            )
+            return with_index_jobs(catalog, change, self._clock.wall())
+
+        topology = await self._grow(make)
+        changed = topology.table_named(request.name)
+        assert changed is not None
+        return self._reply(topology.tables[changed.id], topology)
+
+    async def _delete(self, request: admin_pb2.TableRequest) -> Reply:
+        gone: list[Table] = []
+        table = self._control.topology.table_named(request.name)
+        cut = None if table is None else await self._archive.last_cut(table)
+
+        def make(catalog: Catalog) -> CatalogChange:
+            change = without_table(catalog, request.name, request.table_version)
+            gone.extend(catalog.topology.tables[table].table for table in change.update.removed_tables)
+            if cut is None or cut.source.table != gone[0].id:
+                return change
+            return with_system_backup(catalog, change, gone[0], cut)
+
+        topology = await self._control.change(make)
+        _log.info("table %s is deleted", request.name)
+        await self._archive.await_system_backup(gone[0].id)
+        last = msgspec.structs.replace(gone[0], status="DELETING")
+        return self._reply(CatalogTable(last, topology.version), topology)
+
+    async def _drop_tombstones(self, request: admin_pb2.TableRequest) -> Reply:
+        topology = await self._control.change(lambda catalog: without_tombstones(catalog, request.tombstones))
+        return Reply(epoch=topology.epoch, version=topology.version)
+
+    def _reply(self, record: CatalogTable, topology: Topology) -> Reply:
+        epoch, version = topology.at
+        return Reply(table=table_to_wire(record.table, record.version), epoch=epoch, version=version)

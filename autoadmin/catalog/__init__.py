@@ -1,0 +1,1 @@
+"""Computes the changes of the catalog. Other modules persist them."""

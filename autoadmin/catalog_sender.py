@@ -1,0 +1,52 @@
+"""Pushes the catalog over one stream: first the delta from the receiver's version, then each change."""
+
+from __future__ import annotations
+
+import asyncio
+
+from trizone.autoadmin.executor import Control
+from trizone.cluster.net.transport import Stream, TransportError
+
+CONFIRM_S = 10.0
+"""An empty delta is sent after this long without a change, so that a receiver notices a missed one."""
+
+
+class Follower:
+    """Pushes to one stream. Changes that occur during a send are merged into the next message."""
+
+    def __init__(self, control: Control, stream: Stream, epoch: int, version: int) -> None:
+        self._control = control
+        self._stream = stream
+        self._at = (epoch, version)
+        self._owed = True  # always send one message, to confirm the connection
+        self._wake = asyncio.Event()
+
+    def restart(self, epoch: int, version: int) -> None:
+        """Resume from the version that the receiver requests."""
+        self._at = (epoch, version)
+        self._owed = True
+        self._wake.set()
+
+    async def run(self) -> None:
+        """Push until the stream breaks or the task is cancelled."""
+        self._control.listen(self._wake.set)
+        try:
+            while True:
+                self._wake.clear()
+                if self._owed or self._at != self._control.topology.at:
+                    message = self._control.difference(*self._at)
+                    self._owed, self._at = False, self._control.topology.at
+                    await self._stream.send(message)
+                else:
+                    await self._wait()
+        except TransportError:
+            self._stream.close()
+        finally:
+            self._control.forget(self._wake.set)
+
+    async def _wait(self) -> None:
+        try:
+            async with asyncio.timeout(CONFIRM_S):
+                await self._wake.wait()
+        except TimeoutError:
+            self._owed = True

@@ -1,0 +1,1 @@
+"""Replicates the catalog among auto-admin's members."""

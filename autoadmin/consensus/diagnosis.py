@@ -1,0 +1,26 @@
+"""Explains to the operator why auto-admin has no leader. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from trizone.autoadmin.consensus.founding import MemberInfo
+from trizone.replication.membership import Membership
+
+
+def why_no_leader(own: MemberInfo, others: Mapping[str, MemberInfo | None]) -> str:
+    """The cause and the remedy. `others` has the recent answer of each other member by address, or None."""
+    silent = ", ".join(address for address, answer in others.items() if answer is None)
+    if silent:
+        need = "An election needs a majority of the voters" if own.group else "Founding a group needs all members"
+        return f"no answer from {silent}. {need}: start them, or check `peers` and the network."
+    answers = [own, *filter(None, others.values())]
+    memberships = [Membership.decode(answer.membership) for answer in answers if answer.membership]
+    voters = max(((each.version, each.voters) for each in memberships if each.voters), default=(0, ()))[1]
+    present = sum(answer.replica in voters for answer in answers)
+    if any(answer.group for answer in answers) and 2 * present <= len(voters):
+        return (
+            "a majority of the members lost their state. Bring a lost disk back, or stop all members, move the folder "
+            "`state` out of the data directory of every member, and start them again (see docs/running/operations.md)."
+        )
+    return "all members answer, but no election succeeds. Check their logs for full or slow disks."

@@ -1,0 +1,412 @@
+"""Hosts this process's replica of auto-admin's log: performs the core's effects and proposes changes.
+
+Start here to learn how auto-admin tolerates failures. founding.py decides who may vote, and gathering.py forms the
+group.
+
+This shell serves one log with a few changes a second, so it uses one call per message and one transaction per flush. A
+failed write leaves the disk unchanged, and the member reloads from it as after a crash.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Coroutine
+from random import Random
+from typing import Any, Protocol
+
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
+from trizone.autoadmin.consensus.peers import MemberContact, Peer
+from trizone.autoadmin.consensus.proposals import PendingChanges
+from trizone.autoadmin.consensus.records import MemberRecord
+from trizone.autoadmin.consensus.replicated_log import ReplicatedLog
+from trizone.autoadmin.consensus.state import StateError, StateStore
+from trizone.autoadmin.consensus.wire import PARTITION, change_from_wire, decode_change, encode_change
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import SUPPORTED_LEVEL, too_old
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.settings import AutoAdminSettings
+from trizone.cluster.wire import members_pb2
+from trizone.replication.effects import Effects, Fetch, Install
+from trizone.replication.heartbeats import FollowerBeats, LeaderBeats
+from trizone.replication.lease import NEVER
+from trizone.replication.membership import UNKNOWN, Membership
+from trizone.replication.messages import NORMAL, AppendReply, Entry, Message, VoteReply
+from trizone.replication.replica import Replica
+from trizone.replication.timing import Timing
+
+FULL_PAUSE_SECONDS = 0.5
+"""Between two tries to write when the disk is full or broken."""
+SNAPSHOT_SECONDS = 10.0
+CHECKS_PER_BEAT = 3
+STOP_SECONDS = 1.0
+"""How long a clean stop waits for another member to lead."""
+_STOP_STEP_SECONDS = 0.02
+
+_log = logging.getLogger(__name__)
+
+
+class NotLeader(Exception):  # noqa: N818
+    """Another member leads, or none: nothing was done."""
+
+
+class LeadershipLost(Exception):  # noqa: N818
+    """Leadership was lost after the change was proposed, so its outcome is unknown."""
+
+
+class Machine(Protocol):
+    """The replicated state machine: it holds the catalog and is notified of role changes."""
+
+    @property
+    def catalog(self) -> Catalog:
+        """The catalog as it was applied last."""
+        ...
+
+    def apply(self, change: CatalogChange) -> bool:
+        """Apply a committed change. Returns False, on every member alike, if the change is stale and has no effect."""
+        ...
+
+    def restore(self, catalog: Catalog) -> None:
+        """Replace the catalog unconditionally."""
+        ...
+
+    def role_changed(self) -> None:
+        """This member started or stopped serving, or the leader changed."""
+        ...
+
+
+class AdminMember:
+    """One member of auto-admin. `core` is its replica, or None while it has no group or is reloading."""
+
+    def __init__(
+        self,
+        settings: AutoAdminSettings,
+        store: StateStore,
+        transport: Transport,
+        executor: BlockingExecutor,
+        clock: Clock,
+        random: RandomSource,
+        machine: Machine,
+    ) -> None:
+        self.cluster_id = settings.cluster_id
+        limit = settings.feature_level_max
+        self.level_limit = SUPPORTED_LEVEL if limit < 0 else min(limit, SUPPORTED_LEVEL)
+        self.clock = clock
+        self.transport = transport
+        self.random = random
+        self.log = ReplicatedLog(store, executor)
+        self.contact = MemberContact()
+        self.peers = [Peer(self, address) for address in settings.others]
+        self.timing = Timing() if settings.others else Timing(drift=0.0)  # nobody else's clock matters then
+        self.core: Replica | None = None
+        self.tasks = Tasks()
+        self._machine = machine
+        self._dice = Random(random.below(1 << 62))
+        self._applied = 0
+        self._snapshot: CatalogChange | None = None
+        self._installing = False
+        self._pending = PendingChanges()
+        self._commit_told = 0
+        self._refused: set[str] = set()
+        self._deadline_moved = asyncio.Event()
+        self._told_of_failure = False
+
+    # --- queries and proposals ---
+
+    @property
+    def record(self) -> MemberRecord:
+        """This member's identity and durable state."""
+        return self.log.record
+
+    @property
+    def serving(self) -> bool:
+        """Whether this member leads and may change the catalog."""
+        return self.core is not None and self.core.may_write()
+
+    @property
+    def may_read(self) -> bool:
+        """Whether the local catalog is current. Check this before sending a reply."""
+        return self.core is not None and self.core.may_read(self.clock.boottime())
+
+    @property
+    def leader_address(self) -> str:
+        """Where the leader listens, if it is another member that is known; else empty."""
+        leader = 0 if self.core is None else self.core.leader
+        return next((peer.address for peer in self.peers if leader and peer.replica == leader), "")
+
+    def propose(self, change: CatalogChange) -> asyncio.Future[bool]:
+        """Replicate a change. The future resolves once it is applied here, to False if it had no effect.
+
+        Raises NotLeader; the future raises LeadershipLost.
+        """
+        core = self.core
+        if core is None or not core.may_write():
+            raise NotLeader
+        done = self._pending.add(core.last_position + 1)
+        self.perform(core.propose([encode_change(change)], self.clock.boottime()))
+        return done
+
+    # --- lifecycle ---
+
+    def start(self) -> None:
+        """Participate in the group until `stop`."""
+        self.start_work(self.log.run(self._flushed, self._start_over))
+        self.start_work(self._run_deadlines())
+        for peer in self.peers:
+            self.start_work(peer.run())
+
+    async def stop(self) -> None:
+        """Hand over leadership, then stop."""
+        if self.tasks.error is not None:  # the others elect a leader, as after a crash
+            await self.tasks.stop()
+            return
+        waited = 0.0
+        self.hand_over()
+        while waited < STOP_SECONDS and self.core is not None and self.core.role == "leader" and self._heirs(self.core):
+            await asyncio.sleep(_STOP_STEP_SECONDS)
+            waited += _STOP_STEP_SECONDS
+        await self.tasks.stop()
+
+    def hand_over(self) -> None:
+        """Hand over leadership, if this member leads and has a possible successor."""
+        core = self.core
+        if core is not None and core.role == "leader" and (heirs := self._heirs(core)):
+            self.perform(core.elections.hand_over(heirs[0], self.clock.boottime()))
+
+    def _heirs(self, core: Replica) -> list[int]:
+        """The other reachable voters, longest log first."""
+        now = self.clock.boottime()
+        there = {peer.replica for peer in self.peers if now - peer.heard_at < self.timing.lease}
+        heirs = [replica for replica in core.elections.heirs if replica in there]
+        return sorted(heirs, key=lambda replica: -(core.match_of(replica) or 0))
+
+    def start_work(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run `work` in the background. An error in it stops the member."""
+        self.tasks.essential(work)
+
+    def open(self, *, restarted: bool) -> None:
+        """Create the replica from the log. A sole voter campaigns immediately."""
+        record, now = self.record, self.clock.boottime()
+        base = Membership.decode(record.membership) if record.membership else UNKNOWN
+        alone = (self.log.membership() or UNKNOWN).replicas() == (record.replica,)
+        self.core = Replica(
+            replica=record.replica,
+            membership=base,
+            timing=self.timing,
+            random=self._dice,
+            hard_state=self.log.hard_state,
+            log=self.log.summary(),
+            applied=self._applied,
+            now=now,
+            restarted_at=now if restarted and not alone else NEVER,
+            contact=self.contact,
+        )
+        if alone:
+            self.perform(self.core.elections.stand(now))
+        self._deadline_moved.set()
+
+    def restored(self, catalog: Catalog | None) -> None:
+        """Restore the state machine from the durable catalog, as of `record.applied`."""
+        self._applied = self.record.applied
+        if catalog is not None:
+            self._machine.restore(catalog)
+
+    async def _start_over(self, error: Exception) -> None:
+        """After a failed write, discard the unwritten state and reload from disk."""
+        if not self._told_of_failure:
+            _log.error("the state cannot be written (%s): no change is taken until it can be", error)
+        self._told_of_failure = True
+        self.core = None
+        # Without peers, the entry exists nowhere else.
+        self._pending.fail(LeadershipLost() if self.peers else OSError(str(error)))
+        self._machine.role_changed()
+        while True:
+            await asyncio.sleep(FULL_PAUSE_SECONDS)
+            try:
+                stored = await self.log.load()
+                break
+            except (OSError, StateError):
+                _log.exception("the state cannot be read")
+        if self.record.applied > self._applied:
+            self.restored(stored.catalog)
+        if self.record.group:
+            self.open(restarted=True)
+
+    # --- the core ---
+
+    def perform(self, effects: Effects) -> None:
+        """Perform the core's effects in order."""
+        if effects.save is not None:
+            self.log.save(effects.save)
+        if effects.covered is not None:
+            assert self._snapshot is not None, "a log is covered by the snapshot that is being installed"
+            self.log.cover(effects.covered, self._snapshot)
+        if effects.append:
+            self.log.append(effects.append)
+        _send(self.peers, effects.send_at_once)
+        for peer in self.peers:
+            if peer.replica in effects.wake_peers:
+                peer.wake()
+        if effects.send_after_flush:
+            self.log.after_flush(lambda durable: _send(self.peers, effects.send_after_flush) if durable else None)
+        if effects.apply:
+            self._apply(effects.apply)
+        if effects.role_changed:
+            self._role_changed()
+        if effects.load is not None:
+            self._load(*effects.load)
+        if effects.install is not None:
+            self.start_work(self._install(effects.install))
+        self._tell_commit()
+        self._deadline_moved.set()
+
+    def take(self, message: Message) -> None:
+        """A message for the core that needs no answer."""
+        if self.core is not None:
+            self.perform(self.core.step(message, self.clock.boottime()))
+
+    def _apply(self, entries: tuple[Entry, ...]) -> None:
+        for entry in entries:
+            change = decode_change(entry.payload) if entry.kind == NORMAL else None
+            taken = change is not None and self._machine.apply(change)
+            self._applied = entry.position
+            self.log.applied(entry.position, change if taken else None)
+            self._pending.resolve(entry.position, effective=taken)
+        if self.core is not None:
+            self.perform(self.core.applied_to(self._applied))
+
+    def _load(self, first: int, last: int) -> None:
+        if self.core is not None:
+            entries = self.log.read(first, 1 << 30)
+            self.perform(self.core.loaded([entry for entry in entries if entry.position <= last]))
+
+    def _role_changed(self) -> None:
+        core = self.core
+        if core is None or core.role != "leader":
+            self._pending.fail(LeadershipLost())
+        elif not core.may_write():
+            self.beat()  # the lease depends on it
+        self._machine.role_changed()
+
+    def _tell_commit(self) -> None:
+        core = self.core
+        if core is not None and core.role == "leader" and core.commit != self._commit_told:
+            self._commit_told = core.commit
+            for beats in self.contact.leads.values():
+                beats.commit_moved(PARTITION, core.commit)
+
+    def _flushed(self, position: int, epoch: int) -> None:
+        core = self.core
+        if core is None:
+            return
+        self._told_of_failure = False
+        self.perform(core.flushed(position, epoch))
+        if core.first_position < self.log.first_position and not core.lacks_state:
+            core.snapshots.trimmed(self.log.first_position)
+
+    async def _run_deadlines(self) -> None:
+        while True:
+            self._deadline_moved.clear()
+            now = self.clock.boottime()
+            wait = None if self.core is None else self.core.deadline()
+            if self.core is not None and wait is not None and wait <= now:
+                self.perform(self.core.tick(now))
+                wait = self.core.deadline()
+            try:
+                async with asyncio.timeout(None if wait is None else max(wait - now, 0.001)):
+                    await self._deadline_moved.wait()
+            except TimeoutError:
+                continue
+
+    # --- for peers.py and gathering.py ---
+
+    def frame(self, to_replica: int) -> members_pb2.Frame:
+        """An empty frame addressed to a replica; 0 addresses any replica."""
+        record = self.record
+        return members_pb2.Frame(
+            cluster_id=self.cluster_id,
+            group=record.group,
+            from_replica=record.replica,
+            to_replica=to_replica,
+            supported_level=SUPPORTED_LEVEL,
+        )
+
+    def entries(self, fetch: Fetch) -> tuple[Entry, ...]:
+        """Entries that the core no longer has in memory."""
+        return self.log.read(fetch.first_position, fetch.max_bytes)
+
+    def heard(self, peer: Peer) -> None:
+        """Record the identity that the peer reported."""
+        if peer.replica == self.record.replica:
+            if peer.address:
+                _log.error("%s is this auto-admin itself, and not one of its peers", peer.address)
+            peer.replica = 0
+        elif peer.supported_level < (required := self._machine.catalog.topology.required_level):
+            if peer.address not in self._refused:
+                self._refused.add(peer.address)
+                _log.error("%s", too_old(f"auto-admin {peer.address}", peer.supported_level, required))
+            peer.replica = 0  # it gets no entries, which it might misread
+        else:
+            self.know(peer.replica)
+
+    def know(self, replica: int) -> FollowerBeats:
+        """The heartbeat state for this replica, created on first contact."""
+        if replica not in self.contact.follows:
+            leads = LeaderBeats(self.record.incarnation << 32)
+            self.contact.know(replica, leads, FollowerBeats(self.timing, self._dice))
+        return self.contact.follows[replica]
+
+    def not_followed(self, replica: int) -> None:
+        """A peer answered a beat without following."""
+        if self.core is not None:
+            self.perform(self.core.sending.not_followed(replica))
+
+    def beat(self) -> None:
+        """Send heartbeats if this member leads; otherwise poll the peers' identities."""
+        leads = self.core is not None and self.core.role == "leader"
+        for peer in self.peers:
+            peer.beat(self.contact.leads.get(peer.replica) if leads else None)
+
+    # --- snapshots ---
+
+    async def _install(self, install: Install) -> None:
+        """Fetch the whole catalog from the leader and install it as a snapshot."""
+        peer = next((peer for peer in self.peers if peer.replica == install.source), None)
+        if self._installing or peer is None:
+            return
+        self._installing = True
+        try:
+            frame = self.frame(install.source)
+            frame.snapshot.position = install.position
+            reply = await peer.call(frame, SNAPSHOT_SECONDS)
+            if reply is not None and reply.HasField("snapshot"):
+                await self._put_in_place(reply.snapshot)
+        finally:
+            self._installing = False
+
+    async def _put_in_place(self, snapshot: members_pb2.Snapshot) -> None:
+        core = self.core
+        if core is None or core.wanted_snapshot is None or core.wanted_snapshot > snapshot.position:
+            return  # asked for again with the next Append
+        self._snapshot = change_from_wire(snapshot.catalog)
+        catalog = Catalog(Topology().with_update(self._snapshot.update), self._snapshot.counters)
+        membership = Membership.decode(snapshot.membership)
+        self.perform(core.snapshots.install(snapshot.position, snapshot.epoch, membership))
+        if await self.log.flushed() and self.core is core:
+            self.restored(catalog)
+            self._applied = snapshot.position
+            self.perform(core.snapshots.installed())
+            _log.info("the catalog was brought from the leader, as of position %d", snapshot.position)
+
+
+def _send(peers: list[Peer], messages: tuple[Message, ...]) -> None:
+    """Send requests and orders. Replies travel back on the call that caused them."""
+    for message in messages:
+        if not isinstance(message, VoteReply | AppendReply):
+            for peer in peers:
+                if peer.replica == message.to:
+                    peer.send(message)

@@ -1,0 +1,233 @@
+"""The connection to one other member, by address: entries, votes, heartbeats and identity polls.
+
+Each message is a separate call, and each reply names the replica that sent it. A member that returns with an empty disk
+has a new replica id. It is therefore detected immediately and receives nothing meant for the old one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from typing import Any, Protocol
+
+from google.protobuf.message import DecodeError
+
+from trizone.autoadmin.consensus.wire import PARTITION, answer_of, beat_to_wire, put_message
+from trizone.cluster.features import check_level
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import members_pb2
+from trizone.replication.effects import Fetch
+from trizone.replication.heartbeats import BeatReply, FollowerBeats, LeaderBeats
+from trizone.replication.lease import NEVER
+from trizone.replication.membership import Membership
+from trizone.replication.messages import Append, Entry, Message
+from trizone.replication.replica import Replica
+
+METHOD = "Member/Step"
+BATCH_BYTES = 1 << 20
+CALL_SECONDS = 2.0
+BEAT_SECONDS = 1.0
+"""Timeout of a heartbeat or an identity poll. It exceeds the lease, so that no reply that could renew it is lost."""
+PAUSE_SECONDS = 0.1
+"""Retry interval for sending entries to an unresponsive peer."""
+
+
+class PeerHost(Protocol):
+    """What a peer needs of its member."""
+
+    clock: Clock
+    transport: Transport
+
+    @property
+    def core(self) -> Replica | None:
+        """The member's replica, or None while it has no group or is reloading."""
+        ...
+
+    def frame(self, to_replica: int) -> members_pb2.Frame:
+        """An empty frame addressed to a replica; 0 addresses any replica."""
+        ...
+
+    def take(self, message: Message) -> None:
+        """A peer's answer for the core."""
+        ...
+
+    def not_followed(self, replica: int) -> None:
+        """A peer answered a beat without following."""
+        ...
+
+    def entries(self, fetch: Fetch) -> tuple[Entry, ...]:
+        """Entries that the core no longer has in memory."""
+        ...
+
+    def heard(self, peer: Peer) -> None:
+        """Record the identity that the peer reported."""
+        ...
+
+    def start_work(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run `work` in the background."""
+        ...
+
+
+class MemberContact:
+    """The core's `Contact`, with heartbeats per replica. Lease promises survive when an address is reused."""
+
+    def __init__(self) -> None:
+        self.leads: dict[int, LeaderBeats] = {}
+        self.follows: dict[int, FollowerBeats] = {}
+        self._led: int | None = None
+        self._voters: set[int] = set()
+
+    def know(self, replica: int, leads: LeaderBeats, follows: FollowerBeats) -> None:
+        """Register a peer under this replica id."""
+        self.leads[replica], self.follows[replica] = leads, follows
+        if self._led is not None:
+            leads.enrol(PARTITION, self._led)
+
+    def answered_at(self) -> float:
+        """When a beat was last answered, from any leader."""
+        return max((beats.answered_at(PARTITION) for beats in self.follows.values()), default=NEVER)
+
+    def confirmed_at(self, peer: int, epoch: int) -> float:
+        """Sending time of the latest beat that the peer answered for this epoch."""
+        beats = self.leads.get(peer)
+        return NEVER if beats is None else beats.confirmed_at(PARTITION, epoch)
+
+    def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
+        """Update the outgoing heartbeats and the incoming ones that this member answers."""
+        self._led = epoch if leads else None
+        for follows in self.follows.values():
+            follows.left(PARTITION)
+        for beats in self.leads.values():
+            if leads:
+                beats.enrol(PARTITION, epoch)
+            else:
+                beats.withdraw(PARTITION)
+        if leader in self.follows and not leads:
+            self.follows[leader].followed(PARTITION, now)
+
+    def members_changed(self, membership: Membership, epoch: int) -> None:
+        """Heartbeats go to all peers, but replies from before a peer became a voter must not count for the lease."""
+        voters = set(membership.replicas())
+        for replica, beats in self.leads.items():
+            if epoch and replica in voters - self._voters:
+                beats.withdraw(PARTITION)
+                beats.enrol(PARTITION, epoch)
+        self._voters = voters
+
+
+class Peer:
+    """One other member, as of its last reply.
+
+    `replica` is 0 before the first reply. `group`, `epoch` and `membership` are the values that it reported.
+    """
+
+    def __init__(self, host: PeerHost, address: str) -> None:
+        self.address = address
+        self.replica = 0
+        self.group = ""
+        self.epoch = 0
+        self.membership = b""
+        self.supported_level = 0
+        self.heard_at = NEVER
+        self._host = host
+        self._wanted = asyncio.Event()
+        self._asking = False
+
+    def wake(self) -> None:
+        """There are entries for it."""
+        self._wanted.set()
+
+    # --- calls ---
+
+    async def call(self, frame: members_pb2.Frame, timeout: float) -> members_pb2.Reply | None:  # noqa: ASYNC109
+        """The reply, or None if there is none from the intended replica."""
+        try:
+            answer = await self._host.transport.call(self.address, METHOD, frame.SerializeToString(), timeout)
+            reply = members_pb2.Reply.FromString(answer)
+        except (TransportError, DecodeError, OSError):
+            return None
+        if not reply.replica:
+            return None  # of another cluster
+        check_level(reply.required_level)
+        self.replica, self.group, self.epoch = reply.replica, reply.group, reply.epoch
+        self.membership, self.supported_level = reply.membership, reply.supported_level
+        self.heard_at = self._host.clock.boottime()
+        self._host.heard(self)
+        return reply if frame.to_replica in (0, reply.replica) else None
+
+    async def ask(self) -> bool:
+        """Poll the peer's identity. Returns whether it answered."""
+        return await self.call(self._host.frame(0), BEAT_SECONDS) is not None
+
+    def send(self, message: Message) -> None:
+        """Send a request or an order, and pass the reply to the core."""
+        self._host.start_work(self._send(message))
+
+    async def _send(self, message: Message) -> None:
+        frame = self._host.frame(message.to)
+        put_message(frame, message)
+        reply = await self.call(frame, CALL_SECONDS)
+        answer = None if reply is None else answer_of(reply)
+        if answer is not None:
+            self._host.take(answer)
+
+    # --- heartbeats ---
+
+    def beat(self, beats: LeaderBeats | None) -> None:
+        """Send the next heartbeat, also while earlier ones are unanswered; or an identity poll, one at a time."""
+        if beats is not None and self.replica:
+            self._host.start_work(self._beat(beats))
+        elif not self._asking:
+            self._asking = True
+            self._host.start_work(self._poll())
+
+    async def _poll(self) -> None:
+        try:
+            await self.ask()
+        finally:
+            self._asking = False
+
+    async def _beat(self, beats: LeaderBeats) -> None:
+        frame = self._host.frame(self.replica)
+        frame.beat.CopyFrom(beat_to_wire(beats.beat(self._host.clock.boottime())))
+        reply = await self.call(frame, BEAT_SECONDS)
+        if reply is not None and reply.HasField("beat"):
+            answer = BeatReply(reply.beat.sequence, reply.beat.unfollowed)
+            if beats.answered(answer, self._host.clock.boottime()):
+                self._host.not_followed(self.replica)
+
+    # --- entries ---
+
+    async def run(self) -> None:
+        """Send entries to the peer, one batch at a time, until cancelled."""
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            while self._has_more():
+                append = self._next()
+                # None: the missing entries are being trimmed, which the core will learn shortly.
+                if append is None or not await self._bring(append):
+                    await asyncio.sleep(PAUSE_SECONDS)
+
+    async def _bring(self, append: Append) -> bool:
+        """Send one batch. Returns whether the peer answered."""
+        frame = self._host.frame(append.to)
+        put_message(frame, append)
+        reply = await self.call(frame, CALL_SECONDS)
+        answer = None if reply is None else answer_of(reply)
+        if answer is not None:
+            self._host.take(answer)
+        elif (core := self._host.core) is not None:
+            core.sending.lane_broken(append.to)
+        return answer is not None
+
+    def _has_more(self) -> bool:
+        return self._host.core is not None and self._host.core.has_for(self.replica)
+
+    def _next(self) -> Append | None:
+        core, peer = self._host.core, self.replica
+        if core is None:
+            return None
+        made = core.sending.append_for(peer, BATCH_BYTES)
+        return made if not isinstance(made, Fetch) else core.sending.fetched(peer, self._host.entries(made))

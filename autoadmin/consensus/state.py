@@ -1,0 +1,169 @@
+"""The durable store of an auto-admin member: one synced transaction per flush. records.py defines the contents."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+from collections.abc import Callable
+from functools import partial
+from typing import Protocol
+
+import lmdb
+
+from trizone.autoadmin.consensus.records import Damaged, StateWrite, StoredState, cleared, read, writes
+from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, Ballast
+from trizone.cluster.runtime.disk import FULL_ERRORS
+from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.cluster.runtime.local_disk import LocalDisk
+
+MAP_BYTES = 1 << 30
+
+
+class StateError(Exception):
+    """The state cannot be used: in use, damaged, or another cluster's. The text is one plain sentence."""
+
+
+class StateStore(Protocol):
+    """A member's durable store. All calls block."""
+
+    def load(self) -> StoredState:
+        """Load the whole state. Raises StateError."""
+        ...
+
+    def write(self, write: StateWrite) -> None:
+        """Make it durable, all or nothing. Raises OSError when it cannot; then nothing has changed."""
+        ...
+
+    def close(self) -> None:
+        """Close the store."""
+        ...
+
+
+class LmdbState:
+    """The state in an LMDB environment of its own, which one process holds at a time."""
+
+    def __init__(self, directory: str) -> None:
+        """Open or make it. Raises StateError when another process has it, or it is damaged."""
+        os.makedirs(directory, exist_ok=True)
+        self._directory = directory
+        self._lock = os.open(f"{directory}/lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(self._lock)
+            raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
+        self._environment: lmdb.Environment | None = None
+        self._ballast = Ballast(LocalDisk(), directory, ADMIN_BALLAST_BYTES)
+        try:
+            self._with_ballast(self._opened)
+        except OSError as error:
+            os.close(self._lock)
+            raise StateError(f"The state in {directory} cannot be opened: {error.strerror}.") from error
+        except lmdb.Error as error:
+            os.close(self._lock)
+            raise _damaged(directory, error) from error
+        LocalDisk().sync_directory(directory)
+
+    def _opened(self) -> lmdb.Environment:
+        if self._environment is not None:
+            return self._environment
+        path = f"{self._directory}/state"
+        os.makedirs(path, exist_ok=True)
+        allocate_lock_file(LocalDisk(), path)
+        try:
+            self._environment = lmdb.open(path, map_size=MAP_BYTES, lib_version=1)
+        except lmdb.DiskError as error:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)) from error
+        return self._environment
+
+    def _with_ballast(self, work: Callable[[], object]) -> None:
+        try:
+            work()
+        except (OSError, lmdb.Error) as error:
+            code = error.errno if isinstance(error, OSError) else getattr(error, "code", 0)
+            if code not in FULL_ERRORS and "SHORT_WRITE" not in str(error):
+                raise
+            self._close_environment()
+            with self._ballast.borrow():
+                work()
+        if self._ballast.held < ADMIN_BALLAST_BYTES and LocalDisk().free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
+            self._ballast.fill()
+
+    def load(self) -> StoredState:
+        """Load the whole state. Raises StateError if a record is damaged."""
+        try:
+            with self._opened().begin() as transaction:
+                return read((bytes(key), bytes(value)) for key, value in transaction.cursor())
+        except (lmdb.Error, Damaged) as error:
+            raise _damaged(self._directory, error) from error
+
+    def write(self, write: StateWrite) -> None:
+        """Write it in one transaction, which is on the disk when this returns. Raises OSError."""
+        try:
+            self._with_ballast(partial(self._commit, write))
+        except lmdb.Error as error:
+            # After a failed write of its meta page, LMDB refuses every transaction until it is opened again.
+            self._close_environment()
+            raise OSError(f"the state in {self._directory} cannot be written: {error}") from error
+
+    def _commit(self, write: StateWrite) -> None:
+        with self._opened().begin(write=True) as transaction:
+            for first, end in cleared(write):
+                _clear(transaction, first, end)
+            for key, value in writes(write):
+                if value is None:
+                    transaction.delete(key)
+                else:
+                    transaction.put(key, value)
+
+    def close(self) -> None:
+        """Close the environment and let another process have it."""
+        self._close_environment()
+        os.close(self._lock)
+
+    def _close_environment(self) -> None:
+        environment, self._environment = self._environment, None
+        if environment is not None:
+            environment.close()
+
+
+def _clear(transaction: lmdb.Transaction, first: bytes, end: bytes) -> None:
+    cursor = transaction.cursor()
+    if cursor.set_range(first):
+        while cursor.key() and bytes(cursor.key()) < end:  # after the last key of all it is empty
+            cursor.delete()
+
+
+def _damaged(directory: str, reason: object) -> StateError:
+    return StateError(
+        f"The state in {directory} is damaged ({reason}): move the folder {directory}/state away; this auto-admin then "
+        "rejoins the other members or, if there are none, takes the newest catalog that the storage nodes hold."
+    )
+
+
+class MemoryState:
+    """An in-memory state store, for clusters without persistence and for tests."""
+
+    def __init__(self) -> None:
+        self._records: dict[bytes, bytes] = {}
+
+    def load(self) -> StoredState:
+        """Load the whole state."""
+        return read(sorted(self._records.items()))
+
+    def write(self, write: StateWrite) -> None:
+        """Apply the write in memory."""
+        records = dict(self._records)
+        for first, end in cleared(write):
+            for key in [key for key in records if first <= key < end]:
+                del records[key]
+        for key, value in writes(write):
+            if value is None:
+                records.pop(key, None)
+            else:
+                records[key] = value
+        self._records = records
+
+    def close(self) -> None:
+        """There is nothing to close."""

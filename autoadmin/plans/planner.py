@@ -1,0 +1,222 @@
+"""Places new partitions and plans the next actions. Pure: the same view and time give the same plan."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from math import ceil
+
+from trizone.autoadmin.catalog.actions import (
+    Action,
+    ActivateIndexes,
+    ActivateTables,
+    ChangePartitions,
+    ForgetReplicas,
+    RemoveNodes,
+    Step,
+)
+from trizone.autoadmin.catalog.changes import Placement
+from trizone.autoadmin.plans.balance import plan_balance
+from trizone.autoadmin.plans.leaders import plan_leaders
+from trizone.autoadmin.plans.members import Budget, plan_members
+from trizone.autoadmin.plans.orders import carried_out, plan_orders
+from trizone.autoadmin.plans.room import TooFewZonesError
+from trizone.autoadmin.plans.situation import VOTERS, Leaders, Rules, Situation
+from trizone.autoadmin.plans.view import View
+from trizone.cluster.catalog.splits import partitions_needed
+from trizone.cluster.catalog.throttling import policy_of
+from trizone.cluster.catalog.topology import NodePlace, Partition, PartitionState, Topology
+from trizone.cluster.settings import AutoAdminSettings
+from trizone.dynamo.keys import split_hashes
+from trizone.dynamo.table import Index, Table, Throughput
+
+PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
+PARTITION_WRITE_UNITS = 1_000
+PARTITIONS_MIN_PROVISIONED = 3
+
+_Zones = dict[str, list[NodePlace]]
+
+__all__ = ["VOTERS", "Leaders", "Rules", "partition_count", "place_table", "place_tables", "plan", "plan_repairs"]
+
+
+def plan(wanted: Topology, seen: View, now: float, rules: Rules = Rules()) -> list[Action]:  # noqa: B008 - frozen
+    """The next safe steps; empty when there is nothing to do. `now` is on the clock of `seen`."""
+    return [*plan_tables(wanted, seen), *plan_repairs(wanted, seen, now, rules)]
+
+
+def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> list[Action]:
+    """Plan replica and leader moves, and the follow-up steps of moves in progress.
+
+    A plan changes each partition at most once, so the next step is based on the updated record.
+    """
+    if any(node.catalog_at > wanted.at for node in seen.nodes.values()):
+        return []  # auto-admin has lost its state, and knows less than the nodes do
+    situation = Situation.of(wanted, seen, now, rules)
+    budget = Budget.of(situation)
+    steps = list(plan_orders(situation, seen))
+    steps += plan_members(situation, budget)
+    steps += plan_balance(situation, budget)
+    steps += plan_leaders(situation)
+    first: dict[int, Step] = {}
+    for step in steps:
+        first.setdefault(step.partition, step)
+    actions: list[Action] = []
+    if first:
+        actions.append(ChangePartitions(wanted.at, tuple(first.values())))
+    if replaced := _replaced_nodes(situation):
+        actions.append(RemoveNodes(wanted.at, replaced))
+    return actions
+
+
+def _replaced_nodes(situation: Situation) -> tuple[int, ...]:
+    """Nodes that have a successor and hold no replica of a partition in use."""
+    if not situation.health.successors:
+        return ()
+    holders = {place.node for partition in situation.in_use for place in partition.replicas}
+    return tuple(node for node in sorted(situation.health.successors) if node not in holders)
+
+
+def plan_tables(wanted: Topology, seen: View) -> list[Action]:
+    """Record the work that reports show as complete: created tables, backfilled indexes and dropped replicas."""
+    actions: list[Action] = []
+    if served := _served(wanted, seen.serving()):
+        actions.append(ActivateTables(wanted.at, served))
+    if gone := _dropped(wanted, seen):
+        actions.append(ForgetReplicas(wanted.at, gone))
+    if filled := _filled(wanted, seen.filled()):
+        actions.append(ActivateIndexes(wanted.at, filled))
+    return actions
+
+
+def _served(wanted: Topology, serving: Collection[int]) -> frozenset[int]:
+    """Tables being created or gaining an index, once all their table and index partitions have serving leaders."""
+    return frozenset(
+        record.table.id
+        for record in wanted.tables.values()
+        if record.table.status in ("CREATING", "UPDATING")
+        and all(
+            _all_served(wanted.partitions_of(table), serving)
+            for table in (record.table.id, *(index.table for index in record.table.global_indexes))
+        )
+    )
+
+
+def _filled(wanted: Topology, filled: Collection[tuple[int, int]]) -> frozenset[int]:
+    """The table ids of global indexes that every partition of the base table has backfilled."""
+    return frozenset(
+        index.table
+        for record in wanted.tables.values()
+        for index in record.table.global_indexes
+        if index.backfilling
+        and all((partition.id, index.table) in filled for partition in wanted.partitions_of(record.table.id))
+    )
+
+
+def _all_served(partitions: Iterable[Partition], serving: Collection[int]) -> bool:
+    return all(any(place.replica in serving for place in partition.replicas) for partition in partitions)
+
+
+def _dropped(wanted: Topology, seen: View) -> frozenset[int]:
+    """Replicas that are gone but still have a drop order, in active or dropped partitions."""
+    dropped = seen.dropped()
+    ordered: set[int] = set()
+    for partition in wanted.partitions.values():
+        if partition.state is PartitionState.DROPPED:
+            ordered.update(place.replica for place in partition.replicas)
+    return frozenset(ordered & dropped) | carried_out(wanted, seen)
+
+
+def initial_partitions(topology: Topology, settings: AutoAdminSettings, table: Table, index: Index | None) -> int:
+    """How many partitions a new table or global index gets. The maximum bounds only what its throughput adds."""
+    if table.internal and settings.leaders == "gathered":
+        return 1  # more partitions of the ledger would add log entries, but no cores
+    throttled = policy_of(topology).applies_to(table)
+    on_demand = settings.partitions_per_throttled_table if throttled else settings.partitions_per_table
+    least, count = (
+        partition_count(table.billing, units, on_demand, settings.partitions_per_provisioned_table)
+        for units in (Throughput(), (index or table).throughput)
+    )
+    return max(least, min(max(count, partitions_needed(topology, table, index)), settings.partitions_per_table_max))
+
+
+def partition_count(billing: str, throughput: Throughput, on_demand: int, provisioned_min: int = 0) -> int:
+    """How many partitions a new table, or index, starts with: `on_demand`, or what its provisioned units need.
+
+    A small provisioned table has one, as on DynamoDB: many programs read only the first shard of its stream.
+    """
+    if billing == "PAY_PER_REQUEST":
+        return on_demand
+    read, write = throughput.read / PARTITION_READ_UNITS, throughput.write / PARTITION_WRITE_UNITS
+    if read <= 1 and write <= 1:
+        return provisioned_min or 1
+    return max(provisioned_min or PARTITIONS_MIN_PROVISIONED, ceil(read + write))
+
+
+def place_table(topology: Topology, live: Collection[int], count: int, leaders: Leaders) -> tuple[Placement, ...]:
+    """Places for a table of `count` new partitions. As `place_tables`."""
+    return place_tables(topology, live, (count,), leaders)[0]
+
+
+def place_tables(
+    topology: Topology, live: Collection[int], counts: Sequence[int], leaders: Leaders, absent: Collection[int] = ()
+) -> list[tuple[Placement, ...]]:
+    """Place the requested number of partitions for each table, with equal hash ranges.
+
+    Each gets three voters in three zones, on each zone's least loaded live node. If only two zones have a live node,
+    the third voter goes to one of the `absent` nodes, which builds it when it returns. Raises TooFewZonesError.
+    """
+    zones = _by_zone(topology, live)
+    if len(zones) < VOTERS - 1:
+        raise TooFewZonesError("live storage nodes in two zones", zones)
+    spare = {zone: nodes for zone, nodes in _by_zone(topology, absent).items() if zone not in zones}
+    if len(zones) + len(spare) < VOTERS:
+        raise TooFewZonesError("registered storage nodes in three zones", zones | spare)
+    load = _Load(topology)
+    return [tuple(_place(zones, spare, load, *hashes, leaders) for hashes in split_hashes(count)) for count in counts]
+
+
+def _by_zone(topology: Topology, nodes: Collection[int]) -> _Zones:
+    zones: _Zones = {}
+    for node in topology.nodes.values():
+        if node.id in nodes:
+            zones.setdefault(node.zone, []).append(node)
+    return zones
+
+
+class _Load:
+    """How many replicas and preferred leaders each node has, those just placed included."""
+
+    def __init__(self, topology: Topology) -> None:
+        in_use = PartitionState.ACTIVE
+        active = [partition for partition in topology.partitions.values() if partition.state is in_use]
+        self.replicas = Counter([place.node for partition in active for place in partition.replicas])
+        self.leaders = Counter(
+            [place.node for each in active for place in each.replicas if place.replica == each.preferred_leader]
+        )
+
+    def add(self, nodes: Iterable[int], leader: int) -> None:
+        self.replicas.update(nodes)
+        self.leaders[leader] += 1
+
+
+def _place(zones: _Zones, spare: _Zones, load: _Load, low: bytes, high: bytes, leaders: Leaders) -> Placement:
+    live = _lightest(zones, load)[:VOTERS]
+    chosen = tuple(sorted([*live, *_lightest(spare, load)][:VOTERS], key=lambda node: node.zone))
+    leader = _leader(live, load, leaders)
+    load.add((node.id for node in chosen), leader)
+    return Placement(low, high, chosen, leader)
+
+
+def _lightest(zones: _Zones, load: _Load) -> list[NodePlace]:
+    """Each zone's least loaded node, the lightest first. Name and id break ties, to keep plans deterministic."""
+    lightest = [
+        min(nodes, key=lambda node: (load.replicas[node.id], load.leaders[node.id], node.name, node.id))
+        for nodes in zones.values()
+    ]
+    return sorted(lightest, key=lambda node: (load.replicas[node.id], node.zone))
+
+
+def _leader(nodes: Sequence[NodePlace], load: _Load, leaders: Leaders) -> int:
+    """The node with the fewest leaders ("spread") or the most ("gathered")."""
+    sign = 1 if leaders == "spread" else -1
+    return min(nodes, key=lambda node: (sign * load.leaders[node.id], node.name, node.id)).id

@@ -1,0 +1,194 @@
+"""Auto-admin's view of the storage nodes, built from their latest reports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.wire import node_pb2
+
+SILENT_SECONDS = 3.0
+"""A node that has not reported for this long (three reports) is not given new replicas."""
+DEAF_SECONDS = 5.0
+"""If no node reports for this long, auto-admin assumes that it was cut off and restarts the silence timers."""
+
+
+@dataclass(frozen=True)
+class LeaderSeen:
+    """A partition as its leader sees it: the newest committed membership, by replica ids.
+
+    A `version` of 0 is that of a leader that does not say; while `joint`, the old voters count too.
+    """
+
+    replica: int
+    node: int
+    epoch: int
+    serving: bool
+    version: int = 0
+    voters: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
+    joint: bool = False
+
+
+@dataclass(frozen=True)
+class NodeSeen:
+    """A node's latest reported state.
+
+    `since`: the start of its session. `serving`: replicas that lead and serve. `dropped`: replicas dropped by order.
+    `filled`: (partition, index table) pairs whose backfill is complete. `leads`: partitions that it leads. `replicas`:
+    all its replicas, by partition.
+    """
+
+    report: node_pb2.Report
+    """The last report with changes. It may be partial: see `whole_report`."""
+    at: float
+    serving: frozenset[int] = frozenset()
+    dropped: frozenset[int] = frozenset()
+    filled: frozenset[tuple[int, int]] = frozenset()
+    since: float = 0.0
+    leads: Mapping[int, LeaderSeen] = field(default_factory=dict)
+    replicas: Mapping[int, node_pb2.ReplicaReport] = field(default_factory=dict)
+    cpu_busy: float = 0.0
+    cpu_spare: float = 0.0
+
+    @property
+    def catalog_at(self) -> tuple[int, int]:
+        """(epoch, version) of the copy of the catalog that the node holds."""
+        return self.report.catalog_epoch, self.report.catalog_version
+
+    def whole_report(self) -> node_pb2.Report:
+        """The last report, extended to all replicas."""
+        whole = node_pb2.Report()
+        whole.CopyFrom(self.report)
+        whole.ClearField("replicas")
+        whole.ClearField("partial")
+        whole.ClearField("gone")
+        whole.replicas.extend(self.replicas.values())
+        return whole
+
+    def with_news(self, report: node_pb2.Report, now: float) -> NodeSeen:
+        """Merge a partial report. The cost depends mostly on the number of changes."""
+        new = {replica.partition: replica for replica in report.replicas}
+        touched = {*new, *report.gone}
+        replicas, leads = {**self.replicas, **new}, dict(self.leads)
+        for partition in touched:
+            leads.pop(partition, None)
+        for partition in report.gone:
+            replicas.pop(partition, None)
+        leads.update({partition: _led(self.node, each) for partition, each in new.items() if each.role == "leader"})
+        before = {self.replicas[partition].replica for partition in touched if partition in self.replicas}
+        return NodeSeen(
+            report,
+            now,
+            (self.serving - before).union(replica.replica for replica in new.values() if replica.serving),
+            frozenset(report.dropped_replicas),
+            frozenset(each for each in self.filled if each[0] not in touched).union(
+                (partition, index) for partition, replica in new.items() for index in replica.filled_indexes
+            ),
+            self.since,
+            leads,
+            replicas,
+        )
+
+    @property
+    def node(self) -> int:
+        """Its id."""
+        return self.report.node.node
+
+
+@dataclass(frozen=True)
+class View:
+    """All nodes with a session, by id. Immutable: each report produces a new view.
+
+    `heard`: each node's last contact with auto-admin or with a reporting node. `since`: when auto-admin began to
+    receive reports, or None before the first. Times are `Control.now`'s.
+    """
+
+    nodes: Mapping[int, NodeSeen] = field(default_factory=dict)
+    heard: Mapping[int, float] = field(default_factory=dict)
+    since: float | None = None
+
+    def with_report(self, report: node_pb2.Report, now: float) -> View:
+        """The view after a report that came at `now`."""
+        node = report.node.node
+        known = self.nodes.get(node)
+        if report.unchanged:
+            return self if known is None else self._with(node, replace(known, at=now), report, now)
+        if not report.partial:
+            known = NodeSeen(report, now, since=now if known is None else known.since)
+        elif known is None:
+            return self  # a delta to a report that this view lacks
+        seen = known.with_news(report, now)
+        return self._with(node, seen, report, now)
+
+    def _with(self, node: int, seen: NodeSeen, report: node_pb2.Report, now: float) -> View:
+        seen = replace(seen, cpu_busy=report.cpu_busy, cpu_spare=report.cpu_spare)
+        last = max(self.heard.values(), default=now)
+        since = now if self.since is None or now - last > DEAF_SECONDS else self.since
+        heard = {**self.heard, **dict.fromkeys(report.heard_nodes, now), node: now}
+        return View({**self.nodes, node: seen}, heard, since)
+
+    def without(self, node: int) -> View:
+        """The view once the node's session has ended."""
+        return View({known: seen for known, seen in self.nodes.items() if known != node}, self.heard, self.since)
+
+    def live(self, now: float) -> frozenset[int]:
+        """Nodes with a session that reported lately."""
+        return frozenset(node for node, seen in self.nodes.items() if now - seen.at <= SILENT_SECONDS)
+
+    def heard_lately(self, now: float) -> frozenset[int]:
+        """Nodes that auto-admin or a reporting node heard lately."""
+        return frozenset(node for node, at in self.heard.items() if now - at <= SILENT_SECONDS)
+
+    def short_of_space(self) -> frozenset[int]:
+        """Nodes that report a disk without enough space."""
+        return frozenset(node for node, seen in self.nodes.items() if seen.report.short_of_space)
+
+    def silence(self, node: int, now: float) -> float:
+        """How long the node has been silent, counting only time in which auto-admin received reports."""
+        return 0.0 if self.since is None else now - max(self.since, self.heard.get(node, self.since))
+
+    def leaders(self) -> dict[int, LeaderSeen]:
+        """The reported leader with the highest epoch, by partition."""
+        found: dict[int, LeaderSeen] = {}
+        for seen in self.nodes.values():
+            for partition, leader in seen.leads.items():
+                if partition not in found or found[partition].epoch < leader.epoch:
+                    found[partition] = leader
+        return found
+
+    def reports(self, partition: Partition) -> list[node_pb2.ReplicaReport]:
+        """The latest reports of the partition's replicas."""
+        nodes = (self.nodes[place.node] for place in partition.replicas if place.node in self.nodes)
+        return [seen.replicas[partition.id] for seen in nodes if partition.id in seen.replicas]
+
+    def leader_report(self, partition: Partition) -> node_pb2.ReplicaReport | None:
+        """The report of the partition's serving leader with the highest epoch."""
+        serving = (report for report in self.reports(partition) if report.serving)
+        return max(serving, key=lambda report: report.epoch, default=None)
+
+    def serving(self) -> frozenset[int]:
+        """Replicas that lead and serve."""
+        return frozenset().union(*(seen.serving for seen in self.nodes.values()))
+
+    def dropped(self) -> frozenset[int]:
+        """Replicas that were dropped by order."""
+        return frozenset().union(*(seen.dropped for seen in self.nodes.values()))
+
+    def filled(self) -> frozenset[tuple[int, int]]:
+        """(partition, table of a global index) where all of the partition is in the index."""
+        return frozenset().union(*(seen.filled for seen in self.nodes.values()))
+
+
+def _led(node: int, replica: node_pb2.ReplicaReport) -> LeaderSeen:
+    return LeaderSeen(
+        replica.replica,
+        node,
+        replica.epoch,
+        replica.serving,
+        replica.membership_version,
+        tuple(replica.voters),
+        tuple(replica.learners),
+        bool(replica.old_voters),
+    )

@@ -1,0 +1,56 @@
+"""The pages that `trizone status`, `tables` and `regions status` read when they have only an endpoint."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any
+
+import msgspec
+
+from trizone.cluster.clients.survey import (
+    ANSWER_S,
+    PATH,
+    QUICK_ANSWER_S,
+    QUICK_PATH,
+    REGIONS_PATH,
+    ReplicatorSurvey,
+    Survey,
+    survey_replicators,
+    take_survey,
+)
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.settings import RouterSettings
+from trizone.router.catalog import RouterCatalog
+
+
+def status_pages(
+    settings: RouterSettings, transport: Transport, catalog: RouterCatalog
+) -> dict[bytes, Callable[[], Awaitable[bytes]]]:
+    """The pages by path."""
+
+    async def cluster(answer_s: float = ANSWER_S) -> Survey:
+        nodes = {node.address for node in catalog.topology.nodes.values()}
+        return await take_survey(transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, answer_s)
+
+    async def regions() -> ReplicatorSurvey:
+        return await survey_replicators(transport, settings.cluster_id, settings.region, settings.replicators)
+
+    return {
+        PATH.encode(): _Page(cluster).body,
+        QUICK_PATH.encode(): _Page(lambda: cluster(QUICK_ANSWER_S)).body,
+        REGIONS_PATH.encode(): _Page(regions).body,
+    }
+
+
+class _Page:
+    """Runs one survey at a time. Requests that arrive during a survey share its result."""
+
+    def __init__(self, survey: Callable[[], Coroutine[Any, Any, object]]) -> None:
+        self._survey = survey
+        self._running: asyncio.Task[object] | None = None
+
+    async def body(self) -> bytes:
+        if self._running is None or self._running.done():
+            self._running = asyncio.create_task(self._survey())
+        return msgspec.json.encode(await self._running)

@@ -1,0 +1,1 @@
+"""The AWS APIs that a router serves."""

@@ -1,0 +1,180 @@
+"""BatchGetItem: up to 100 items of any tables, each read on its own."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+import orjson
+
+from trizone.cluster.cost import FREE, Cost, item_cost
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, in_current_wording, validation
+from trizone.dynamo.expressions.compile import Compiled
+from trizone.dynamo.expressions.key_rules import check_key_paths
+from trizone.dynamo.expressions.request import check_together, compile_request
+from trizone.dynamo.keys import row_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import Item, canonical_item, dump
+from trizone.router.consumed import body_of, consumed
+from trizone.router.context import RequestContext
+from trizone.router.items.tables import with_tables
+from trizone.router.plan import Call, Plan, Work
+from trizone.router.replies import failure, retryable
+
+KEYS_MAX = 100
+ANSWER_BYTES_MAX = 16 << 20
+"""DynamoDB's bytes of all items of one answer; the rest of the keys come back in UnprocessedKeys."""
+READS_AT_ONCE = 40
+"""Items of 400 KB that surely fit into one message from a node (32 MB), base64 and all."""
+
+_PROJECTIONS = ("ProjectionExpression", "AttributesToGet")
+"""Not both in one request, even of different tables (ExtendDB, batch_get_item.rs)."""
+
+
+@dataclass(slots=True)
+class _Wanted:
+    """One table's part of the request: its canonical keys in request order, and their results."""
+
+    request: dict[str, Any]
+    keys: list[Item]
+    compiled: Compiled
+    items: list[bytes] = field(default_factory=list)
+    sizes: list[int] = field(default_factory=list)
+    unprocessed: list[Any] = field(default_factory=list)
+
+    @property
+    def consistent(self) -> bool:
+        return bool(self.request.get("ConsistentRead", False))
+
+    @property
+    def cost(self) -> Cost:
+        return sum((item_cost(size, consistent=self.consistent) for size in self.sizes), FREE)
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan a BatchGetItem request. Raises ApiError."""
+    try:
+        return _plan(body, context)
+    except ApiError as error:
+        raise in_current_wording(error) from None
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    requests: dict[str, dict[str, Any]] = body["RequestItems"]
+    if len(requests) > 1 and {name for request in requests.values() for name in request}.issuperset(_PROJECTIONS):
+        check_together([_PROJECTIONS[0]], [_PROJECTIONS[1]])
+    wanted = {name: _wanted(request) for name, request in requests.items()}
+    if sum(len(part.keys) for part in wanted.values()) > KEYS_MAX:
+        raise validation("Too many items requested for the BatchGetItem call")
+
+    def for_tables(tables: dict[str, Table]) -> Plan:
+        calls = [call for name, table in tables.items() for call in _calls(table, wanted[name], context)]
+
+        async def run() -> bytes:
+            await _read(context, calls, [(part, raw) for part in wanted.values() for raw in part.request["Keys"]])
+            return _body(body, tables, wanted)
+
+        return Work(run)
+
+    return with_tables(context, list(wanted), for_tables)
+
+
+def _wanted(request: dict[str, Any]) -> _Wanted:
+    compiled = compile_request("GetItem", request)
+    keys = [canonical_item(key) for key in request["Keys"]]
+    # Numbers are compared as written: DynamoDB treats 1000 and 1e3 as two keys here, but not in BatchWriteItem.
+    written = [
+        key if key is raw else {name: {"N": raw[name]["N"]} if "N" in value else value for name, value in key.items()}
+        for key, raw in zip(keys, request["Keys"], strict=True)
+    ]
+    if len(set(map(dump, written))) < len(keys):
+        raise validation("Provided list of item keys contains duplicates")
+    return _Wanted(request, keys, compiled)
+
+
+def _calls(table: Table, part: _Wanted, context: RequestContext) -> list[Call]:
+    check_key_paths(part.compiled, table)
+    for key in part.keys:
+        validate_key(table, key)
+    rows = [row_key(table.keys, table.attribute_types, key) for key in part.keys]
+    consistent, projection = part.consistent, part.compiled.encoded_projection
+    return [
+        Call(
+            table,
+            row,
+            storage_pb2.Get(key=row, consistent=consistent, projection=projection),
+            0,
+            not consistent,
+            context.request_id,
+        )
+        for row in rows
+    ]
+
+
+class _ResponseBuilder:
+    """Accumulates the response. Keys are added in request order."""
+
+    def __init__(self) -> None:
+        self._room = ANSWER_BYTES_MAX
+        self._read = 0
+        self._last_error: ApiError | None = None
+
+    @property
+    def full(self) -> bool:
+        """Whether the response accepts no more items, however small."""
+        return self._room <= 0
+
+    def add(self, part: _Wanted, raw: Any, result: storage_pb2.Reply | ApiError) -> None:
+        """Add one key's result. Raises ApiError for an error that is not retryable."""
+        if not isinstance(result, ApiError) and result.HasField("failure"):
+            result = failure(result)
+        if isinstance(result, ApiError):
+            if not retryable(result):
+                raise result
+            self._last_error = result
+            part.unprocessed.append(raw)
+            return
+        self._read += 1
+        size = result.item.size
+        if size > self._room:
+            self._room = 0
+            part.unprocessed.append(raw)
+            return
+        self._room -= size
+        part.sizes.append(size)
+        if result.item.item:
+            part.items.append(result.item.item)
+
+    def check(self) -> None:
+        """Raises the error of the last key if none at all could be read."""
+        if self._last_error is not None and not self._read:
+            raise self._last_error
+
+
+async def _read(context: RequestContext, calls: list[Call], members: list[tuple[_Wanted, Any]]) -> None:
+    """Read the keys in chunks until the response is full. `members` has each key's table part and original form."""
+    answer = _ResponseBuilder()
+    for start in range(0, len(calls), READS_AT_ONCE):
+        results: list[storage_pb2.Reply | ApiError] = []
+        if not answer.full:
+            results = await context.executor.call_all(calls[start : start + READS_AT_ONCE])
+        for index, (part, raw) in enumerate(members[start : start + READS_AT_ONCE]):
+            if answer.full:
+                part.unprocessed.append(raw)
+            else:
+                answer.add(part, raw, results[index])
+    answer.check()
+
+
+def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wanted]) -> bytes:
+    responses = b",".join(b"%b:[%b]" % (orjson.dumps(name), b",".join(part.items)) for name, part in wanted.items())
+    unprocessed = {
+        name: {**part.request, "Keys": part.unprocessed} for name, part in wanted.items() if part.unprocessed
+    }
+    detail = body.get("ReturnConsumedCapacity", "NONE")
+    capacity = b""
+    if detail != "NONE":
+        shown = [consumed(table, wanted[name].cost, detail) for name, table in tables.items()]
+        capacity = b',"ConsumedCapacity":' + orjson.dumps(shown)
+    return body_of(b',"Responses":{%b}' % responses, b',"UnprocessedKeys":' + orjson.dumps(unprocessed), capacity)

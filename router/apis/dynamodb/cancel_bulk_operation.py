@@ -1,0 +1,33 @@
+"""CancelBulkOperation."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import orjson
+
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.dynamo.errors import validation
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.transfers.lookup import find_job
+from trizone.router.transfers.transfer import BULK_PUT
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Mark the job. Its worker stops at the next heartbeat, and written items stay."""
+    arn = body["BulkOperationArn"]
+
+    async def run() -> bytes:
+        job_id, _ = await find_job(BULK_PUT, arn, context)
+        await context.catalog.change_record(JOBS, job_id, _cancelling)
+        return orjson.dumps({"BulkOperationArn": arn, "BulkOperationStatus": "CANCELLING"})
+
+    return Work(run)
+
+
+def _cancelling(job: Job | None) -> Job:
+    if job is None or not (job.running or job.cancelling):
+        raise validation("Invalid Request: The bulk operation is not in progress")
+    return msgspec.structs.replace(job, cancelling=True)

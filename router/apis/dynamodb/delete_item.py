@@ -1,0 +1,46 @@
+"""DeleteItem: deletes an item if it exists."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, in_envelope
+from trizone.dynamo.expressions.key_rules import check_key_paths
+from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.keys import row_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item
+from trizone.router.context import RequestContext
+from trizone.router.items.conditions import check_return_values, wire_condition
+from trizone.router.items.tables import with_table
+from trizone.router.plan import Call, Plan, Single
+from trizone.router.replies import write_body
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan a DeleteItem request. Raises ApiError."""
+    try:
+        return _plan(body, context)
+    except ApiError as error:
+        raise in_envelope(error) from None
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    compiled = compile_request("DeleteItem", body)
+    key = canonical_item(body["Key"])
+    check_return_values(body)
+
+    def for_table(table: Table) -> Plan:
+        check_key_paths(compiled, table)
+        validate_key(table, key)
+        row = row_key(table.keys, table.attribute_types, key)
+        delete = storage_pb2.Delete(
+            key=row,
+            condition=wire_condition(compiled, body),
+            return_old=body.get("ReturnValues") == "ALL_OLD",
+        )
+        call = Call(table, row, delete, context.operation_id(), request_id=context.request_id)
+        return Single(call, lambda reply: write_body(reply, body, table, key))
+
+    return with_table(context, body["TableName"], for_table)

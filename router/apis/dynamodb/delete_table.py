@@ -1,0 +1,42 @@
+"""DeleteTable."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.dynamo.errors import validation
+from trizone.router.apis.dynamodb.describe_table import counts
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.tables.replicas import leaving, others
+from trizone.router.tables.table_changes import change_table
+from trizone.router.tables.table_description import describe_deleted
+from trizone.router.tables.table_lookup import check_idle, find_table
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate against the local catalog, then have auto-admin delete the table."""
+
+    async def run() -> bytes:
+        table = await find_table(body["TableName"], context, restoring=True)
+        if table.loading != "import":  # deleting the table cancels an import
+            check_idle(table, "UPDATING")
+        if table.deletion_protection:
+            raise validation(
+                "Resource cannot be deleted as it is currently protected against deletion. "
+                "Disable deletion protection first."
+            )
+        items, size, _ = await counts(table, context)
+        now = context.clock.wall()
+        if others(table):  # the replicator tells the other regions, and then drops it
+            dropped = await change_table(
+                lambda: find_table(body["TableName"], context), lambda newest: leaving(newest, now), context
+            )
+        else:
+            dropped = await context.catalog.delete_table(table.name)
+        description = describe_deleted(dropped, context.region, context.account_id, now, items, size)
+        return orjson.dumps({"TableDescription": description})
+
+    return Work(run)

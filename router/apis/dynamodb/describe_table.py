@@ -1,0 +1,92 @@
+"""DescribeTable."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from typing import Any
+
+import orjson
+
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.requests.call import PartitionSplitError
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
+from trizone.router.backups.restores import restore_summary
+from trizone.router.context import RequestContext
+from trizone.router.plan import Call, Plan, Work
+from trizone.router.tables.index_description import Counts
+from trizone.router.tables.table_description import describe
+from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.warm_throughput import show_warming
+
+STATISTICS_SECONDS = 1.0
+"""The timeout for a partition's leader, and then for any replica. Stale counts are better than a hanging request."""
+
+_log = logging.getLogger(__name__)
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """The catalog's description, with the counts of all partitions."""
+
+    async def run() -> bytes:
+        table = await find_table(body["TableName"], context, restoring=True)
+        items, size, local_indexes = await counts(table, context)
+        description = describe(
+            table,
+            context.region,
+            context.account_id,
+            context.clock.wall(),
+            items=items,
+            size=size,
+            local_indexes=local_indexes,
+            global_indexes=await index_counts(table, context),
+        )
+        show_warming(description, table, context.catalog.topology)
+        return orjson.dumps({"Table": description | restore_summary(table, context)})
+
+    return Work(run)
+
+
+async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[str, Counts]]:
+    """Items, their size in DynamoDB's bytes, and what each local index holds, by name; over all partitions."""
+    if table.status in ("CREATING", "DELETING"):
+        return 0, 0, {}
+    replies = await fan_out(context.executor, table.id, lambda partition: _statistics(table, partition, context))
+    local_indexes = {
+        index.name: _sum([reply.local_indexes[number] for reply in replies if reply.local_indexes])
+        for number, index in enumerate(table.local_indexes)
+    }
+    items, size = _sum(replies)
+    return items, size, local_indexes
+
+
+def _sum(parts: Sequence[storage_pb2.StatisticsReply | storage_pb2.IndexStatistics]) -> Counts:
+    return Counts(sum(part.items for part in parts), sum(part.size for part in parts))
+
+
+async def index_counts(table: Table, context: RequestContext) -> dict[str, Counts]:
+    """The counts of each global index, by name."""
+    tables = [(index.name, context.catalog.topology.table(index.table)) for index in table.global_indexes]
+    known = [(name, rows) for name, rows in tables if rows is not None]
+    found = await asyncio.gather(*(counts(rows, context) for _, rows in known))
+    return {name: Counts(items, size) for (name, _), (items, size, _) in zip(known, found, strict=True)}
+
+
+async def _statistics(table: Table, partition: Partition, context: RequestContext) -> storage_pb2.StatisticsReply:
+    """A partition's counts: its leader's, or any replica's when the leader is silent."""
+    for any_replica in (False, True):
+        call = Call.to(
+            partition, table, storage_pb2.Statistics(), any_replica=any_replica, request_id=context.request_id
+        )
+        try:
+            async with asyncio.timeout(STATISTICS_SECONDS):
+                return (await context.executor.call(call)).statistics
+        except PartitionSplitError:
+            raise
+        except (ApiError, TimeoutError) as error:
+            _log.info("no statistics of partition %d: %s", partition.id, error or "no answer in time")
+    return storage_pb2.StatisticsReply()

@@ -1,0 +1,31 @@
+"""ExecuteStatement: one PartiQL statement."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.dynamo.errors import validation
+from trizone.dynamo.table import Table
+from trizone.router.context import RequestContext
+from trizone.router.items.statement_reads import plan_read
+from trizone.router.items.statement_writes import EXISTS_ALONE, plan_write
+from trizone.router.items.tables import with_table
+from trizone.router.partiql.parse import parse
+from trizone.router.partiql.statements import Exists, Select
+from trizone.router.plan import Plan
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan an ExecuteStatement request. Raises ApiError."""
+    parsed = parse(body["Statement"])
+    statement = parsed.statement
+    if isinstance(statement, Exists):
+        raise validation(EXISTS_ALONE)
+    values = parsed.fill(body.get("Parameters"))
+
+    def for_table(table: Table) -> Plan:
+        if isinstance(statement, Select):
+            return plan_read(statement, values, body, table, context)
+        return plan_write(statement, values, body, table, context)
+
+    return with_table(context, statement.source.table, for_table)

@@ -1,0 +1,195 @@
+"""ExecuteTransaction: up to 100 PartiQL statements, as one consistent read or one atomic write."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
+from trizone.dynamo.keys import row_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import AttributeValue
+from trizone.router.apis.dynamodb.transact_write_items import identity_of, payload_of
+from trizone.router.consumed import body_of
+from trizone.router.context import RequestContext
+from trizone.router.items.statement_reads import projection_of, row_of
+from trizone.router.items.statement_writes import DUPLICATE, NO_CONDITION, NO_KEY, StatementWrite, write_of
+from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
+from trizone.router.partiql.parse import Parsed, check_together, parse
+from trizone.router.partiql.schema_checks import selected_key
+from trizone.router.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
+from trizone.router.plan import Plan, Work, carry_out
+from trizone.router.tables.table_lookup import own_table_name
+from trizone.router.transactions.answers import read_capacity, write_capacity
+from trizone.router.transactions.coordinator import Coordinator
+from trizone.router.transactions.reads import read_together
+from trizone.router.transactions.requests import Read, TransactionAction, canceled
+
+_NO_READ_KEY = "Select statements within ExecuteTransaction must specify the primary key in the where clause."
+
+
+@dataclass(slots=True)
+class _Statement:
+    """One member of the request, raw and parsed."""
+
+    body: dict[str, Any]
+    statement: Statement
+    values: list[AttributeValue]
+
+    @property
+    def table(self) -> str:
+        return source_of(self.statement).table
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan an ExecuteTransaction request. Raises ApiError."""
+    bodies = body["TransactStatements"]
+    check_together(member["Statement"] for member in bodies)
+    parsed = [_parsed(index, member["Statement"]) for index, member in enumerate(bodies)]
+    if len({is_read(each.statement) for each in parsed}) > 1:
+        raise validation("ExecuteTransaction API does not support both read and write operations in the same request.")
+    statements = [
+        _Statement(member, each.statement, each.fill(member.get("Parameters")))
+        for member, each in zip(bodies, parsed, strict=True)
+    ]
+    reads = is_read(statements[0].statement)
+
+    async def run() -> bytes:
+        tables = await _find_tables(statements, context)
+        planned = (_plan_reads if reads else _plan_writes)(statements, tables, body, context)
+        return await carry_out(planned, context.executor)
+
+    return Work(run)
+
+
+async def _find_tables(statements: Sequence[_Statement], context: RequestContext) -> dict[str, Table]:
+    """The tables by name. A missing one cancels the transaction, unlike in TransactWriteItems. Raises ApiError."""
+    names = [own_table_name(each.table, context.region, context.account_id) for each in statements]
+    if not all(map(context.catalog.find, names)):
+        await context.catalog.refresh()
+    if missing := [index for index, name in enumerate(names) if context.catalog.find(name) is None]:
+        reason = {"Code": "ResourceNotFound", "Message": resource_not_found().message}
+        raise canceled(len(names), dict.fromkeys(missing, reason))
+    return {each.table: context.catalog.table(each.table) for each in statements}
+
+
+def _parsed(index: int, text: str) -> Parsed:
+    try:
+        parsed = parse(text)
+    except ApiError as error:
+        raise _of_statement(index, error.message) from None
+    match parsed.statement:
+        case Update(returning=str()) | Delete(returning=str()):
+            raise _of_statement(index, "RETURNING clause is not supported in ExecuteTransaction.")
+        case Select(source=source) if source.index:
+            raise _of_statement(index, "Reads on indices are not supported within transactions.")
+        case Select(projection_fault=fault) if fault:
+            raise _of_statement(index, fault)
+    return parsed
+
+
+def _of_statement(index: int, message: str) -> ApiError:
+    return validation(f"Validation failed in TransactStatements[{index}]: {message}")
+
+
+# --- reads ---
+
+
+def _plan_reads(
+    statements: Sequence[_Statement], tables: dict[str, Table], body: dict[str, Any], context: RequestContext
+) -> Plan:
+    selects = [each.statement for each in statements if isinstance(each.statement, Select)]
+    reads: list[Read] = []
+    invalid: Invalid = {}
+    for index, each in enumerate(statements):
+        try:
+            reads.append(_read(index, selects[index], each.values, tables[each.table]))
+        except ApiError as error:
+            _sort_out(index, error, invalid, whole=(_NO_READ_KEY,))
+    check_items_once(reads)
+    raise_invalid(len(statements), invalid)
+
+    async def run() -> bytes:
+        items = await read_together(context, reads)
+        rows = [row_of(select, item.item) for select, item in zip(selects, items, strict=True)]
+        shown = b",".join([b'{"Item":%b}' % row if row else b"{}" for row in rows])
+        capacity = read_capacity(reads, [item.size for item in items], body.get("ReturnConsumedCapacity"))
+        return body_of(b',"Responses":[%b]' % shown, capacity)
+
+    return Work(run)
+
+
+def _read(index: int, select: Select, values: list[AttributeValue], table: Table) -> Read:
+    key = selected_key(select, values, table)
+    if key is None:
+        raise validation(_NO_READ_KEY)
+    return Read(index, table, row_key(table.keys, table.attribute_types, key), projection_of(select))
+
+
+# --- writes ---
+
+
+def _plan_writes(
+    statements: Sequence[_Statement], tables: dict[str, Table], body: dict[str, Any], context: RequestContext
+) -> Plan:
+    writes: dict[int, StatementWrite] = {}
+    invalid: Invalid = {}
+    for index, each in enumerate(statements):
+        try:
+            writes[index] = _write(each, tables[each.table])
+        except ApiError as error:
+            _sort_out(index, error, invalid, whole=(NO_KEY, NO_CONDITION))
+    members = [
+        TransactionAction(index, each.table, each.key, each.row, _action(each)) for index, each in writes.items()
+    ]
+    check_items_once(members)
+    raise_invalid(len(statements), invalid)
+    token = body.get("ClientRequestToken")
+    # Tokens of this operation are not those of TransactWriteItems.
+    identity = identity_of(context, token and f"ExecuteTransaction {token}", payload_of(body, "TransactStatements"))
+
+    async def run() -> bytes:
+        try:
+            outcome = await Coordinator(context, members, identity).run()
+        except ApiError as error:
+            raise _with_duplicates(error, writes) from None
+        return body_of(b',"Responses":[]', write_capacity(members, outcome, body.get("ReturnConsumedCapacity")))
+
+    return Work(run)
+
+
+def _write(each: _Statement, table: Table) -> StatementWrite:
+    assert not isinstance(each.statement, Select)
+    return write_of(each.statement, each.values, table, each.body)
+
+
+def _action(write: StatementWrite) -> storage_pb2.Action:
+    match write.operation:
+        case storage_pb2.Put():
+            return storage_pb2.Action(put=write.operation)
+        case storage_pb2.Update():
+            return storage_pb2.Action(update=write.operation)
+        case storage_pb2.Delete():
+            return storage_pb2.Action(delete=write.operation)
+        case storage_pb2.Check():
+            return storage_pb2.Action(check=write.operation)
+
+
+def _with_duplicates(error: ApiError, writes: dict[int, StatementWrite]) -> ApiError:
+    """The error, with an INSERT's failed condition reported as a duplicate item, as PartiQL does."""
+    if not error.reasons:
+        return error
+    reasons = [dict(reason) for reason in error.reasons]
+    for index, reason in enumerate(reasons):
+        if writes[index].inserts and reason["Code"] == "ConditionalCheckFailed":
+            reasons[index] = {"Code": "DuplicateItem", "Message": DUPLICATE}
+    return transaction_canceled(reasons)
+
+
+def _sort_out(index: int, error: ApiError, invalid: Invalid, whole: Sequence[str]) -> None:
+    """An invalid statement rejects the request; values that do not fit the table cancel the transaction."""
+    if error.message in whole:
+        raise _of_statement(index, error.message)
+    invalid[index] = error

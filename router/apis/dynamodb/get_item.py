@@ -1,0 +1,53 @@
+"""GetItem: reads one item, or parts of it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.cluster.cost import item_cost
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, in_current_wording
+from trizone.dynamo.expressions.key_rules import check_key_paths
+from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.keys import row_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item
+from trizone.router.consumed import body_of, consumed_member
+from trizone.router.context import RequestContext
+from trizone.router.items.tables import with_table
+from trizone.router.plan import Call, Plan, Single
+from trizone.router.replies import failure
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan a GetItem request. Raises ApiError."""
+    try:
+        compiled = compile_request("GetItem", body)
+        key = canonical_item(body["Key"])
+    except ApiError as error:
+        raise in_current_wording(error) from None
+    consistent = body.get("ConsistentRead", False)
+
+    def for_table(table: Table) -> Plan:
+        check_key_paths(compiled, table)
+        validate_key(table, key)
+        row = row_key(table.keys, table.attribute_types, key)
+        get = storage_pb2.Get()
+        get.key, get.consistent, get.projection = row, consistent, compiled.encoded_projection
+        call = Call(table, row, get, 0, not consistent, context.request_id)
+        return Single(call, lambda reply: _body(reply, body, table))
+
+    return with_table(context, body["TableName"], for_table)
+
+
+def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes:
+    if reply.HasField("failure"):
+        raise failure(reply)
+    item = reply.item.item
+    if "ReturnConsumedCapacity" not in body:
+        return b'{"Item":%b}' % item if item else b"{}"
+    cost = item_cost(reply.item.size, consistent=body.get("ConsistentRead", False))
+    return body_of(
+        b',"Item":' + item if item else b"",
+        consumed_member(table, cost, body["ReturnConsumedCapacity"]),
+    )

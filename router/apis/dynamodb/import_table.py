@@ -1,0 +1,48 @@
+"""ImportTable."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import orjson
+
+from trizone.dynamo.errors import ApiError, resource_in_use, validation
+from trizone.router.apis.dynamodb.create_table import table_of
+from trizone.router.context import RequestContext
+from trizone.router.plan import Plan, Work
+from trizone.router.transfers.descriptions import (
+    describe_import,
+)
+from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
+from trizone.router.transfers.transfer import IMPORT, Transfer
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate the request and start its job. Two imports into one name are both accepted, and one of them fails."""
+    if "InputFormatOptions" in body and body["InputFormat"] != "CSV":
+        raise validation(
+            f"Invalid Request: Unsupported InputFormatOptions for the given input format: {body['InputFormat']}."
+        )
+    request = with_defaults(body, context, InputCompressionType="NONE")
+    table = msgspec.structs.replace(table_of(request["TableCreationParameters"], context), loading="import")
+
+    async def run() -> bytes:
+        job = await earlier_job(IMPORT, request, context)
+        if job is None or not job.running:
+            existing = context.catalog.topology.table_named(table.name)
+            if existing is not None and existing.loading != "import":
+                raise resource_in_use(f"Table already exists: {table.name}")
+        job = job or await start_job(IMPORT, request, table, context)
+        if _identity(job.details(Transfer).request) != _identity(request):
+            raise ApiError(
+                "ImportConflictException", "Import conflict: Duplicate request detected with conflicting parameters"
+            )
+        return orjson.dumps({"ImportTableDescription": describe_import(job)})
+
+    return Work(run)
+
+
+def _identity(request: dict[str, Any]) -> dict[str, Any]:
+    """DynamoDB ignores the key prefix when it compares two requests with one token."""
+    return {**request, "S3BucketSource": request["S3BucketSource"]["S3Bucket"]}

@@ -1,0 +1,58 @@
+"""PutItem: creates or replaces an item."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.cluster.requests.call import PlainPut
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, in_envelope
+from trizone.dynamo.expressions.key_rules import check_key_paths
+from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.indexes import check_put_size
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item, dump
+from trizone.router.context import RequestContext
+from trizone.router.items.conditions import check_return_values, wire_condition
+from trizone.router.items.tables import with_table
+from trizone.router.plan import Call, Plan, Single
+from trizone.router.replies import write_body
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan a PutItem request. Raises ApiError."""
+    try:
+        return _plan(body, context)
+    except ApiError as error:
+        raise in_envelope(error) from None
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    compiled = compile_request("PutItem", body)
+    item = canonical_item(body["Item"])
+    check_return_values(body)
+    size = item_size(item)
+
+    def for_table(table: Table) -> Plan:
+        if size > ITEM_SIZE_MAX:
+            raise item_too_large()
+        check_key_paths(compiled, table)
+        validate_item_key(table, item)
+        validate_index_keys(table, item)
+        check_put_size(table, item, size)
+        key = row_key(table.keys, table.attribute_types, item)
+        put: PlainPut | storage_pb2.Put
+        condition, return_old = wire_condition(compiled, body), body.get("ReturnValues") == "ALL_OLD"
+        if condition is None and not return_old:
+            put = PlainPut(key, dump(item), size)
+        else:
+            put = storage_pb2.Put()
+            put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
+            if condition is not None:
+                put.condition.CopyFrom(condition)
+        call = Call(table, key, put, context.operation_id(), request_id=context.request_id)
+        return Single(call, lambda reply: write_body(reply, body, table, item))
+
+    return with_table(context, body["TableName"], for_table)

@@ -1,0 +1,177 @@
+"""TransactWriteItems: up to 100 actions on items of any tables, all done or none."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from hashlib import blake2b
+from typing import Any
+
+import msgspec
+import orjson
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.compile import Compiled
+from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
+from trizone.dynamo.indexes import check_put_size
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, update_too_large, value_size
+from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import Item, dump
+from trizone.router.consumed import body_of
+from trizone.router.context import RequestContext
+from trizone.router.items.conditions import wire_condition, wire_update
+from trizone.router.items.tables import with_tables
+from trizone.router.items.transaction_checks import (
+    Invalid,
+    check_items_once,
+    check_regions,
+    compile_action,
+    raise_invalid,
+)
+from trizone.router.plan import Plan, Work
+from trizone.router.transactions.answers import collections, write_capacity
+from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
+from trizone.router.transactions.requests import TransactionAction
+
+PAYLOAD_SIZE_MAX = 4 << 20
+"""DynamoDB's bytes of what a request carries: items of puts, and keys and values of the rest."""
+
+_RESPONSE_OPTIONS = ("ReturnConsumedCapacity", "ReturnItemCollectionMetrics")
+_SINGLE = {"Put": "PutItem", "Update": "UpdateItem", "Delete": "DeleteItem", "ConditionCheck": "DeleteItem"}
+
+
+class _Action(msgspec.Struct):
+    """One action as it was sent: its kind, parameters, expressions, and item or key."""
+
+    kind: str
+    parameters: dict[str, Any]
+    compiled: Compiled
+    item: Item
+    item_size: int
+    size: int
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan a TransactWriteItems request. Raises ApiError."""
+    check_regions("TransactWriteItems", body, context.region)
+    actions = [_action(member) for member in body["TransactItems"]]
+    if (size := sum([action.size for action in actions])) > PAYLOAD_SIZE_MAX:
+        raise validation(f"Transaction payload size cannot exceed 4MB. Payload Size: {size}")
+
+    def for_tables(tables: dict[str, Table]) -> Plan:
+        members = _members(actions, tables)
+        identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, "TransactItems"))
+
+        async def run() -> bytes:
+            outcome = await Coordinator(context, members, identity).run()
+            return body_of(
+                write_capacity(members, outcome, body.get("ReturnConsumedCapacity")),
+                collections(members, outcome, body.get("ReturnItemCollectionMetrics")),
+            )
+
+        return Work(run)
+
+    return with_tables(context, list({action.parameters["TableName"]: None for action in actions}), for_tables)
+
+
+def payload_of(body: dict[str, Any], actions: str) -> object:
+    """The data that must match between requests with one token: the member `actions` and the response options.
+
+    Without such options it is the actions alone, as in the tokens that version 0.1.0 stored.
+    """
+    options = {name: body[name] for name in _RESPONSE_OPTIONS if body.get(name, "NONE") != "NONE"}
+    return [body[actions], options] if options else body[actions]
+
+
+def identity_of(context: RequestContext, token: str | None, payload: object) -> TransactionIdentity:
+    """A transaction's idempotency key (account and token, or the request's own id) and its payload hash."""
+    source = (str(context.operation_id(1)), str(context.operation_id(2))) if token is None else (context.account, token)
+    digest = blake2b(digest_size=16)
+    for part in source:
+        digest.update(len(part).to_bytes(4, "big") + part.encode())
+    hashed = blake2b(orjson.dumps(payload, option=orjson.OPT_SORT_KEYS), digest_size=16)
+    return TransactionIdentity(digest.digest(), hashed.digest(), token is not None)
+
+
+# --- checks without the table ---
+
+
+def _action(member: dict[str, Any]) -> _Action:
+    if len(member) > 1:  # shape validation has dropped null and unknown members
+        raise validation("TransactItems can only contain one of Check, Put, Update or Delete")
+    ((kind, parameters),) = member.items()
+    compiled, item = compile_action(_SINGLE[kind], parameters, "Item" if kind == "Put" else "Key")
+    if compiled.update is not None and compiled.update_size > ITEM_SIZE_MAX:
+        raise update_too_large()
+    size = item_size(item)
+    if kind == "Put" and size > ITEM_SIZE_MAX:
+        raise item_too_large()
+    return _Action(kind, parameters, compiled, item, size, size + sum(map(value_size, compiled.values)))
+
+
+# --- checks against the table ---
+
+
+def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> list[TransactionAction]:
+    members: list[TransactionAction] = []
+    invalid: Invalid = {}
+    for index, action in enumerate(actions):
+        table = tables[action.parameters["TableName"]]
+        try:
+            members.append(_member(index, action, table))
+        except ApiError as error:
+            invalid[index] = error
+    check_items_once(members)
+    raise_invalid(len(actions), invalid)
+    return members
+
+
+def _member(index: int, action: _Action, table: Table) -> TransactionAction:
+    check_key_paths(action.compiled, table)
+    if action.kind == "Put":
+        return _put(index, action, table)
+    validate_key(table, action.item)
+    row = row_key(table.keys, table.attribute_types, action.item)
+    if action.kind == "Update":
+        sent = storage_pb2.Action(update=_update(row, action, table))
+    elif action.kind == "Delete":
+        sent = storage_pb2.Action(delete=storage_pb2.Delete(key=row, condition=_condition(action)))
+    else:
+        sent = storage_pb2.Action(check=storage_pb2.Check(key=row, condition=_condition(action)))
+    return TransactionAction(index, table, action.item, row, sent)
+
+
+def _put(index: int, action: _Action, table: Table) -> TransactionAction:
+    item = action.item
+    validate_item_key(table, item)
+    validate_index_keys(table, item)
+    check_put_size(table, item, action.item_size)
+    row = row_key(table.keys, table.attribute_types, item)
+    sent = storage_pb2.Action()
+    put = sent.put  # filled in place: the constructor would copy the item twice more
+    put.key, put.item, put.size = row, dump(item), action.item_size
+    if (condition := _condition(action)) is not None:
+        put.condition.CopyFrom(condition)
+    return TransactionAction(index, table, item, row, sent)
+
+
+def _update(row: bytes, action: _Action, table: Table) -> storage_pb2.Update:
+    if action.compiled.update is not None:
+        check_update_keys(action.compiled.update, table.keys)
+        validate_index_keys(table, _assigned(action.compiled), before={})
+    return wire_update(row, action.item, action.compiled, action.parameters)
+
+
+def _assigned(compiled: Compiled) -> Item:
+    """The top-level attributes that an update sets to values from the request."""
+    return {
+        str(change.path.steps[0]): compiled.values[change.operand.slot]
+        for change in compiled.update or ()
+        if isinstance(change, tree.Set) and isinstance(change.operand, tree.Value) and len(change.path.steps) == 1
+    }
+
+
+def _condition(action: _Action) -> storage_pb2.Condition | None:
+    return wire_condition(action.compiled, action.parameters)

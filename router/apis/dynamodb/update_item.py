@@ -1,0 +1,45 @@
+"""UpdateItem: updates an item's attributes, or creates the item."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.dynamo.errors import ApiError, in_envelope
+from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
+from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
+from trizone.dynamo.keys import row_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import canonical_item
+from trizone.router.context import RequestContext
+from trizone.router.items.conditions import wire_update
+from trizone.router.items.tables import with_table
+from trizone.router.plan import Call, Plan, Single
+from trizone.router.replies import write_body
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Validate and plan an UpdateItem request. Raises ApiError."""
+    try:
+        return _plan(body, context)
+    except ApiError as error:
+        raise in_envelope(error) from None
+
+
+def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    compiled = compile_request("UpdateItem", body)
+    key = canonical_item(body["Key"])
+
+    def for_table(table: Table) -> Plan:
+        validate_key(table, key)
+        check_key_paths(compiled, table)
+        if compiled.update is not None:
+            check_update_keys(compiled.update, table.keys)
+            if compiled.update_size > ITEM_SIZE_MAX:
+                raise update_too_large()
+        row = row_key(table.keys, table.attribute_types, key)
+        update = wire_update(row, key, compiled, body)
+        call = Call(table, row, update, context.operation_id(), request_id=context.request_id)
+        return Single(call, lambda reply: write_body(reply, body, table, key))
+
+    return with_table(context, body["TableName"], for_table)

@@ -1,0 +1,172 @@
+"""The operations of Application Auto Scaling that read: targets, policies, activities and tags."""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from trizone.cluster.catalog.scaling_activities import ACTIVITIES, activities_id
+from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.scaling import targets_in
+from trizone.dynamo.table import ScalableTarget, Table
+from trizone.router.context import RequestContext
+from trizone.router.scaling import names
+from trizone.router.scaling.settings import CONFIGURATION, describe_configuration
+
+Body: TypeAlias = dict[str, Any]
+
+PAGE_MAX: Final = 50
+POLICY_TYPE: Final = "TargetTrackingScaling"
+SUSPENSIONS: Final = {
+    "DynamicScalingInSuspended": "scale_in_suspended",
+    "DynamicScalingOutSuspended": "scale_out_suspended",
+    "ScheduledScalingSuspended": "schedule_suspended",
+}
+_END_OF_TIME_MS: Final = 10**15
+
+
+class RegisteredTarget(NamedTuple):
+    """A target with its table, its ResourceId and its ScalableDimension."""
+
+    table: Table
+    target: ScalableTarget
+    resource: str
+    dimension: str
+
+    @property
+    def order(self) -> str:
+        """Its place in listings."""
+        return f"{self.resource} {self.dimension}"
+
+    def members(self) -> Body:
+        """The members that name it in a response."""
+        return {"ServiceNamespace": names.NAMESPACE, "ResourceId": self.resource, "ScalableDimension": self.dimension}
+
+    def arn(self, context: RequestContext) -> str:
+        """The ScalableTargetARN."""
+        return names.target_arn(context.region, context.account_id, self.resource, self.dimension)
+
+
+async def describe_targets(body: Body, context: RequestContext) -> Body:
+    """DescribeScalableTargets."""
+    found = {each.order: each for each in _selected(body, context)}
+    keys, rest = _page(found, body)
+    return {"ScalableTargets": [_describe_target(found[key], context) for key in keys], **rest}
+
+
+def _describe_target(each: RegisteredTarget, context: RequestContext) -> Body:
+    return each.members() | {
+        "MinCapacity": each.target.minimum,
+        "MaxCapacity": each.target.maximum,
+        "RoleARN": names.role_arn(context.account_id),
+        "CreationTime": round(each.target.created, 3),
+        "SuspendedState": {member: getattr(each.target, field) for member, field in SUSPENSIONS.items()},
+        "ScalableTargetARN": each.arn(context),
+    }
+
+
+async def describe_policies(body: Body, context: RequestContext) -> Body:
+    """DescribeScalingPolicies."""
+    wanted = set(body.get("PolicyNames", ()))
+    found = {
+        each.order: (each, policy)
+        for each in _selected(body, context)
+        if (policy := each.target.policy) and (not wanted or policy.name in wanted)
+    }
+    keys, rest = _page(found, body)
+    policies = []
+    for each, policy in (found[key] for key in keys):
+        metric = {"PredefinedMetricType": names.metric_name(each.target.dimension)}
+        members = {
+            "PolicyARN": policy_arn(each.resource, each.dimension, policy.name, context),
+            "PolicyName": policy.name,
+            "PolicyType": POLICY_TYPE,
+            CONFIGURATION: describe_configuration(policy) | {"PredefinedMetricSpecification": metric},
+            "Alarms": [],
+            "CreationTime": round(policy.created, 3),
+        }
+        policies.append(each.members() | members)
+    return {"ScalingPolicies": policies, **rest}
+
+
+def policy_arn(resource: str, dimension: str, name: str, context: RequestContext) -> str:
+    """The PolicyARN."""
+    return (
+        f"arn:aws:autoscaling:{context.region}:{context.account_id}:scalingPolicy:"
+        f"{names.derived_id(resource, dimension)}:resource/{names.NAMESPACE}/{resource}:policyName/{name}"
+    )
+
+
+async def describe_activities(body: Body, context: RequestContext) -> Body:
+    """DescribeScalingActivities, newest first."""
+    records = context.catalog.topology.records
+    found = {
+        f"{_END_OF_TIME_MS - int(activity.time * 1000)} {each.order}": (each, activity)
+        for each in _selected(body, context)
+        for activity in ACTIVITIES.get(records, activities_id(each.table.id, each.target.dimension)) or ()
+    }
+    keys, rest = _page(found, body)
+    activities = []
+    for key in keys:
+        each, activity = found[key]
+        change = f"{each.target.dimension.direction.lower()} capacity units to {activity.after}."
+        bound = f"{'minimum' if activity.after > activity.before else 'maximum'} capacity was set to {activity.after}"
+        members = {
+            "ActivityId": str(names.derived_id(key)),
+            "Description": f"Setting {change}",
+            "Cause": f"consumed capacity triggered policy {activity.policy}" if activity.policy else bound,
+            "StartTime": round(activity.time, 3),
+            "EndTime": round(activity.time, 3),
+            "StatusCode": "Successful",
+            "StatusMessage": f"Successfully set {change}",
+        }
+        activities.append(each.members() | members)
+    return {"ScalingActivities": activities, **rest}
+
+
+async def list_tags(body: Body, context: RequestContext) -> Body:
+    """ListTagsForResource."""
+    return {"Tags": target_by_arn(body["ResourceARN"], context).target.tags}
+
+
+def target_by_arn(arn: str, context: RequestContext) -> RegisteredTarget:
+    """Raises `ResourceNotFoundException`."""
+    for each in _registered(context):
+        if each.arn(context) == arn:
+            return each
+    raise ApiError("ResourceNotFoundException", f"No scalable target has the ARN {arn}")
+
+
+def _registered(context: RequestContext) -> Iterator[RegisteredTarget]:
+    for table in (record.table for record in context.catalog.topology.tables.values()):
+        for target in targets_in(table, context.region):
+            resource = names.resource_id(table.name, target.dimension)
+            yield RegisteredTarget(table, target, resource, names.dimension_name(target.dimension))
+
+
+def _selected(body: Body, context: RequestContext) -> Iterator[RegisteredTarget]:
+    resources = {body["ResourceId"]} if "ResourceId" in body else set(body.get("ResourceIds", ()))
+    for each in _registered(context) if body["ServiceNamespace"] == names.NAMESPACE else ():
+        if (not resources or each.resource in resources) and body.get("ScalableDimension") in (None, each.dimension):
+            yield each
+
+
+def _page(found: Mapping[str, object], body: Body) -> tuple[list[str], Body]:
+    """The keys of the requested page, and the NextToken member if more follow."""
+    size = min(body.get("MaxResults", PAGE_MAX), PAGE_MAX)
+    if size < 1:
+        raise validation("MaxResults must be at least 1")
+    after = _token_key(body["NextToken"]) if body.get("NextToken") else ""
+    keys = sorted(key for key in found if key > after)
+    return keys[:size], {"NextToken": b64encode(keys[size - 1].encode()).decode()} if len(keys) > size else {}
+
+
+def _token_key(token: str) -> str:
+    try:
+        key = b64decode(token, validate=True).decode()
+    except ValueError:
+        key = ""
+    if not key.endswith("CapacityUnits"):
+        raise ApiError("InvalidNextTokenException", "The next token is not valid")
+    return key

@@ -1,0 +1,1 @@
+"""The operations of DynamoDB Streams, one per file."""

@@ -1,0 +1,83 @@
+"""GetShardIterator."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, resource_not_found, validation
+from trizone.router.context import RequestContext
+from trizone.router.plan import Call, Plan, Work
+from trizone.router.streams.identifiers import (
+    HORIZON,
+    RecordPosition,
+    ShardIterator,
+    encode_iterator,
+    find_stream,
+    place_of,
+    shard_start,
+    trimmed_data,
+)
+from trizone.router.streams.partitions import find_shard, lacks_stream
+
+TIME_MS_MAX = 1 << 62
+BY_SEQUENCE = ("AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER")
+
+
+def plan(body: dict[str, Any], context: RequestContext) -> Plan:
+    """Resolve the iterator's position now, so that it does not move before it is used."""
+    kind = body["ShardIteratorType"]
+    if kind in BY_SEQUENCE and "SequenceNumber" not in body:
+        raise validation(f"SequenceNumber must be specified for ShardIteratorType {kind}")
+    if kind not in BY_SEQUENCE and "SequenceNumber" in body:
+        raise validation(f"SequenceNumber must not be specified for ShardIteratorType {kind}")
+    if kind == "AT_TIMESTAMP" and "Timestamp" not in body:
+        raise validation(f"Timestamp must be specified for ShardIteratorType {kind}")
+
+    async def run() -> bytes:
+        table, stream = await find_stream(body["StreamArn"], context)
+        arn = body["StreamArn"]
+        found = await find_shard(body["ShardId"], table, stream, context)
+        if found is None:
+            raise _no_shard()
+        partition, shard = found
+        read = storage_pb2.ReadStream(label=stream.label, shard=shard)
+        if kind == "AT_TIMESTAMP":
+            read.since_ms = int(min(max(1, body["Timestamp"] * 1000), TIME_MS_MAX))
+        reply = await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))
+        if reply.stream.no_shard or lacks_stream(partition, stream, reply.stream):
+            raise _no_shard()
+        place = _place(body, reply.stream)
+        iterator = ShardIterator(table.id, stream.label, partition.id, place, int(context.clock.wall() * 1000), shard)
+        return orjson.dumps({"ShardIterator": encode_iterator(iterator, arn)})
+
+    return Work(run)
+
+
+def _no_shard() -> ApiError:
+    return resource_not_found("Requested resource not found: Shard does not exist")
+
+
+def _place(body: dict[str, Any], reply: storage_pb2.StreamReply) -> RecordPosition:
+    """Where the iterator begins. Raises ApiError."""
+    kind = body["ShardIteratorType"]
+    if kind == "TRIM_HORIZON":
+        return HORIZON
+    if kind == "AT_TIMESTAMP":
+        return RecordPosition(reply.next_position)
+    if kind == "LATEST":
+        return RecordPosition(reply.end or reply.applied + 1)
+    return _at_sequence(body["SequenceNumber"], reply, after=kind == "AFTER_SEQUENCE_NUMBER")
+
+
+def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) -> RecordPosition:
+    place = place_of(sequence)
+    if place == shard_start(reply.first):
+        place, after = RecordPosition(reply.first + 1), False
+    if place is None or not reply.first < place.position <= (reply.end or reply.applied + 1):
+        raise validation(f"Invalid SequenceNumber: {sequence} is not in the range of the shard")
+    if place.position <= reply.trimmed:
+        raise trimmed_data()
+    return place._replace(number=place.number + 1) if after else place

@@ -1,0 +1,1 @@
+"""The HTTP front: connections, limits, and the queue before the gateway."""

@@ -1,0 +1,255 @@
+"""SELECT: the same reads as Query and Scan, planned from a statement."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import orjson
+
+from trizone.cluster.cost import item_cost
+from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.expressions.compile import Compiled, Template
+from trizone.dynamo.indexes import projected_names
+from trizone.dynamo.keys import next_key, row_key, validate_key
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import AttributeValue
+from trizone.router.consumed import body_of, consumed_member
+from trizone.router.context import RequestContext
+from trizone.router.partiql import columns
+from trizone.router.partiql.next_token import Position, decode_token, encode_token, fingerprint
+from trizone.router.partiql.planning import ReadPlan, item_key, key_values, plan_select
+from trizone.router.partiql.schema_checks import check_key_types, check_select
+from trizone.router.partiql.spans import Span, Spans
+from trizone.router.partiql.statements import Select
+from trizone.router.plan import Call, Plan, Single, Work
+from trizone.router.reads.pages import Page
+from trizone.router.reads.query_range import QueryRange
+from trizone.router.reads.range_reader import read_range
+from trizone.router.reads.read_target import ReadTarget, read_target
+from trizone.router.replies import failure
+
+NARROWING_WORK_MAX = 5_000
+"""Partition keys times values of a statement. Above this its ranges are read whole, which bounds the router's work."""
+READS_MAX = 200
+"""If narrowing would split a statement into more reads, each partition key is read in one piece."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Read:
+    """A SELECT resolved against its table: the query and its start position."""
+
+    select: Select
+    reading: ReadPlan
+    values: list[AttributeValue]
+    target: ReadTarget
+    template: storage_pb2.Query
+    start: Position
+
+
+def plan_read(
+    select: Select, values: list[AttributeValue], body: dict[str, Any], table: Table, context: RequestContext
+) -> Plan:
+    """Validate and plan an ExecuteStatement request with a SELECT. Raises ApiError."""
+    check_select(select, table)
+    if "Limit" not in body and "NextToken" not in body and (row := _single_row(select, values, table)):
+        return _get(select, row, table, body, context)
+    read = _read(select, values, body, table, context)
+
+    async def run() -> bytes:
+        page, number = await _read_pages(read, Page(body.get("Limit", 0)), context)
+        return _body(read, page, number, body)
+
+    return Work(run)
+
+
+def _read(
+    select: Select, values: list[AttributeValue], body: dict[str, Any], table: Table, context: RequestContext
+) -> _Read:
+    projection = columns.node_projection(select)
+    target = _target(select, body, table, projection, context)
+    reading = plan_select(select, values, target.keys)
+    for key_condition in reading.ranges:
+        check_key_types(key_values(key_condition, values, target.keys), table)
+    if target.index is not None:
+        _check_held(select, reading, target)
+    query = storage_pb2.Query(
+        consistent=body.get("ConsistentRead", False),
+        filter=b"" if reading.filter is None else tree.encode(reading.filter),
+        values=b"" if reading.filter is None else orjson.dumps(values),
+        projection=b"" if projection is None else tree.encode(projection),
+        reverse=reading.reverse,
+    )
+    target.complete(query)
+    token = body.get("NextToken")
+    start = Position()
+    if token is not None:
+        start = decode_token(token, fingerprint(table.id, body["Statement"], values), len(reading.ranges))
+    return _Read(select, reading, values, target, query, start)
+
+
+# --- the index ---
+
+
+def _target(
+    select: Select,
+    body: dict[str, Any],
+    table: Table,
+    projection: tree.Projection | None,
+    context: RequestContext,
+) -> ReadTarget:
+    """The table or index to read. Raises ValidationException, with other messages than Query."""
+    name = select.source.index
+    if not name:
+        return ReadTarget(table, table)
+    if all(index.name != name for index in (*table.local_indexes, *table.global_indexes)):
+        raise validation("The table does not have the specified index")
+    if body.get("ConsistentRead") and any(index.name == name for index in table.global_indexes):
+        raise validation("Strongly consistent read is not supported on Global Secondary Indexes")
+    compiled = Compiled(Template(projection=projection), [])
+    return read_target(table, {"IndexName": name}, compiled, context.catalog.topology)
+
+
+def _check_held(select: Select, reading: ReadPlan, target: ReadTarget) -> None:
+    """Raises ValidationException for a filter on attributes that the index does not project, unless the statement scans
+    the index or reads a union of its keys.
+    """
+    assert target.index is not None
+    held = projected_names(target.table, target.index)
+    if held is None or not reading.keyed_filter or select.where is None:
+        return
+    missing = sorted(tree.attributes_of(select.where) - set(held))
+    if missing:
+        raise validation(
+            f"One or more parameter values were invalid: Secondary index {target.index.name} does not project "
+            f"one or more filter attributes: [{', '.join(missing)}]"
+        )
+
+
+# --- reading ---
+
+
+async def _read_pages(read: _Read, page: Page, context: RequestContext) -> tuple[Page, int]:
+    """The page, and the number of the range that it ends in; `len(ranges)` for the end of all."""
+    if not read.reading.ranges:
+        after = b"" if read.start.key is None else read.target.start_row(read.start.key)
+        await read_range(context, read.target.rows, _query(read, ALL_KEYS.low, ALL_KEYS.high, after), page)
+        return page, 0
+    for number in range(read.start.number, len(read.reading.ranges)):
+        if await _read_partition_key(read, number, page, context):
+            return page, number if page.last_key_attributes else number + 1
+    return page, len(read.reading.ranges)
+
+
+async def _read_partition_key(read: _Read, number: int, page: Page, context: RequestContext) -> bool:
+    """Add the rows of one partition key to the page. True if the page is full."""
+    key_condition, after = read.reading.ranges[number], b""
+    spans = _spans(read, key_condition)
+    if number == read.start.number and read.start.key is not None:
+        after = _row_within(read, *_bounds(read, key_condition))
+        spans = [span for span in spans if _reaches_beyond(span, after)]
+    for span in spans:
+        full = await read_range(context, read.target.rows, _query(read, span.start, span.end, after), page)
+        page.round_up()
+        if span is spans[-1]:
+            page.end_in(span)
+        if full:
+            return True
+    return False
+
+
+def _spans(read: _Read, key_condition: tree.Condition) -> list[QueryRange]:
+    """The parts of a range that can match the filter, in the order of reading."""
+    reading, keys, in_table = read.reading, read.target.keys, read.target.index is None
+    narrowing = reading.filter if len(reading.ranges) * len(read.values) <= NARROWING_WORK_MAX else None
+    spans = Spans(key_condition, keys, partial(_bounds, read)).matching(narrowing)
+    if len(spans) * len(reading.ranges) > READS_MAX:
+        spans = [(spans[0][0], spans[-1][1])]
+    return [
+        QueryRange(start, end, reading.reverse, in_table, in_table and not keys.range)
+        for start, end in sorted(spans, reverse=reading.reverse)
+    ]
+
+
+def _reaches_beyond(span: QueryRange, row: bytes) -> bool:
+    return span.start < row if span.reverse else next_key(row) < span.end
+
+
+def _bounds(read: _Read, key_condition: tree.Condition) -> Span:
+    """The row keys of a key condition. Raises ValidationException for values that cannot be keys."""
+    return read.target.bounds(Compiled(Template(key_condition=key_condition), read.values))
+
+
+def _query(read: _Read, start: bytes, end: bytes, after: bytes) -> storage_pb2.Query:
+    query = storage_pb2.Query(start=start, end=end, after=after if start <= after < end else b"")
+    query.MergeFrom(read.template)
+    return query
+
+
+def _row_within(read: _Read, start: bytes, end: bytes) -> bytes:
+    assert read.start.key is not None
+    row = read.target.start_row(read.start.key)
+    if not start <= row < end:
+        raise validation("NextToken does not match request")
+    return row
+
+
+def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
+    last = page.last_key_attributes
+    token = ""
+    if last or 0 < number < len(read.reading.ranges):
+        token = encode_token(number, last, fingerprint(read.target.table.id, body["Statement"], read.values))
+    return body_of(
+        b',"Items":[%b]' % columns.rows(read.select, page.items),
+        b',"NextToken":' + orjson.dumps(token) if token else b"",
+        b',"LastEvaluatedKey":' + last if last else b"",
+        page.consumed(body, read.target),
+    )
+
+
+# --- single items ---
+
+
+def _single_row(select: Select, values: list[AttributeValue], table: Table) -> bytes:
+    """The row key, if the statement names one valid key of the table and nothing else."""
+    found = None if select.source.index or select.order else item_key(select.where, values, table.keys)
+    if found is None or found[1] is not None:
+        return b""
+    try:
+        validate_key(table, found[0])
+    except ApiError:  # a SELECT words it as Query does
+        return b""
+    return row_key(table.keys, table.attribute_types, found[0])
+
+
+def _get(select: Select, row: bytes, table: Table, body: dict[str, Any], context: RequestContext) -> Plan:
+    """Read one row as GetItem does."""
+    consistent = body.get("ConsistentRead", False)
+    get = storage_pb2.Get(key=row, consistent=consistent, projection=projection_of(select))
+
+    def answer(reply: storage_pb2.Reply) -> bytes:
+        if reply.HasField("failure"):
+            raise failure(reply)
+        return body_of(
+            b',"Items":[%b]' % row_of(select, reply.item.item),
+            consumed_member(
+                table, item_cost(reply.item.size, consistent=consistent), body.get("ReturnConsumedCapacity")
+            ),
+        )
+
+    return Single(Call(table, row, get, 0, not consistent, context.request_id), answer)
+
+
+def projection_of(select: Select) -> bytes:
+    """The projection for a Get of the item."""
+    projection = columns.node_projection(select)
+    return b"" if projection is None else tree.encode(projection)
+
+
+def row_of(select: Select, item: bytes) -> bytes:
+    """Convert a Get's item to a result row; empty if there is no item."""
+    return columns.rows(select, [item]) if item else b""

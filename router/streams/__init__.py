@@ -1,0 +1,1 @@
+"""The shards, iterators and records of streams."""

@@ -1,0 +1,101 @@
+"""Applies catalog updates to a node's peers and replicas."""
+
+from __future__ import annotations
+
+import logging
+
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, UpdateRefused
+from trizone.cluster.wire import common_pb2
+from trizone.storagenode.admin_session import AdminSession
+from trizone.storagenode.capacity.meters import Meters
+from trizone.storagenode.catalog_writer import CatalogWriter
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.identity import Identity
+from trizone.storagenode.local_catalog import LocalCatalog
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.splits.coordinator import SplitCoordinator
+
+_log = logging.getLogger(__name__)
+
+
+class CatalogFollower:
+    """The only writer of the node's view of the catalog."""
+
+    def __init__(
+        self,
+        identity: Identity,
+        catalog: LocalCatalog,
+        peers: Peers,
+        replicas: ReplicaDirectory,
+        registry: Replicas,
+        writer: CatalogWriter,
+        meters: Meters,
+        coordinator: SplitCoordinator,
+        readers: ReaderLoop,
+        session: AdminSession,
+    ) -> None:
+        self._identity = identity
+        self._catalog = catalog
+        self._peers = peers
+        self._replicas = replicas
+        self._registry = registry
+        self._writer = writer
+        self._meters = meters
+        self._coordinator = coordinator
+        self._readers = readers
+        self._session = session
+
+    def update(self, update: common_pb2.CatalogUpdate) -> None:
+        """A change of catalog and topology, from auto-admin."""
+        change = convert.update_from_wire(update)
+        try:
+            topology = self._catalog.topology.with_update(change)
+        except UpdateRefused as error:
+            _log.warning("catalog update refused: %s", error)
+            self._catalog.gap = True
+            self._session.changed()
+            return
+        self._catalog.gap = False
+        if topology is self._catalog.topology:
+            return
+        self._catalog.topology = topology
+        self._meters.follow(topology)
+        self._writer.changed(topology)
+        self.follow(change)
+        self._session.changed()
+
+    def follow(self, change: CatalogUpdate) -> None:
+        """Act on records that are in the view."""
+        for place in change.nodes:
+            if place.removed:
+                self._forget(place)
+            else:
+                self._peers.know(place)
+        for node in change.removed_nodes:
+            self._peers.forget(node)
+        for partition in change.partitions:
+            self._registry.follow(partition, self._catalog.topology)
+            if partition.split is not None and (hosted := self._replicas.get(partition.id)) is not None:
+                self._coordinator.consider(hosted)
+        if change.partitions:
+            self._readers.wake_all()
+        for record in change.tables:
+            table = record.table.id
+            for partition in (
+                *self._catalog.topology.partitions_of(table),
+                *self._catalog.topology.sealed_partitions_of(table),
+            ):
+                if (hosted := self._replicas.get(partition.id)) is not None:
+                    hosted.want_schema(record.table)
+
+    def _forget(self, place: NodePlace) -> None:
+        """A node that was removed from the cluster."""
+        self._peers.forget(place.id)
+        if place.id == self._identity.node:
+            _log.error(
+                "node %s was removed from the cluster: stop it; with an empty data directory it joins as a new node",
+                place.name,
+            )

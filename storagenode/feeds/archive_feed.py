@@ -1,0 +1,176 @@
+"""The archive as a reader of change rows. The archiver pulls them and confirms what is durable.
+
+No write waits for it. A leader gives up its backlog before that fills a disk, and the archiver then finds a gap.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextlib import closing
+from typing import Final
+
+from trizone.cluster.archive.manifest import FOREVER
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.pace import LoadDetector
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.feeds.feed import Consumer, Feed
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.state.changes.archive_reads import change_slice, continues, item_slice
+from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
+from trizone.storagenode.state.changes.slices import has_change
+from trizone.storagenode.state.commands.indexes import encode_read
+from trizone.storagenode.storage import layout
+from trizone.storagenode.upkeep.unsafe_recovery import AHEAD
+
+STALLED_S: Final = 30.0
+"""Changes that have waited this long count as a backlog."""
+MEASURED_ROWS: Final = 1_000
+MEASURED_BYTES: Final = 1 << 20
+CHECKPOINT_S: Final = 1.0
+BUSY_REQUESTS: Final = 500
+"""From this many requests of clients a second on, snapshots slow down."""
+
+_log = logging.getLogger(__name__)
+
+
+class ArchiveFeeds:
+    """Serves the archiver on one node. `short_nodes` are the peers that are short of space; `requests` counts all."""
+
+    def __init__(
+        self,
+        loop: ReaderLoop,
+        clock: Clock,
+        settings: StorageNodeSettings,
+        space: DiskSpace,
+        short_nodes: set[int],
+        requests: Callable[[], int],
+    ) -> None:
+        self.loop = loop
+        self.clock = clock
+        self.backlogs: dict[Feed, int] = {}
+        self._settings = settings
+        self._space = space
+        self._short_nodes = short_nodes
+        self._requests = 0
+        self._is_busy = LoadDetector(clock, lambda: requests() - self._requests, BUSY_REQUESTS)
+        loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
+
+    def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
+        """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem."""
+        self._requests += 1
+        feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
+        if not isinstance(feed, ArchiveFeed):
+            responder.refuse(hosted.not_serving())
+            return
+        applied = hosted.partition.applied
+        if request.items_from:
+            rows = item_slice(hosted.store, request.items_from)
+            rows.busy = self._is_busy()
+        else:
+            rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
+        rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
+        responder.statistics(
+            storage_pb2.StatisticsReply(
+                items=applied.items, size=applied.size, reader_position=feed.reader.position, archive=rows
+            )
+        )
+
+    def must_give_up(self, feed: Feed) -> bool:
+        """Over the node's limit, the largest backlog goes first. When space runs low, all but tiny ones go."""
+        size, sizes = self.backlogs[feed], self.backlogs.values()
+        room = self._space.free - self._settings.disk_reserve_bytes
+        if size >= MEASURED_BYTES and (sum(sizes) > room or self._short_nodes & set(feed.hosted.nodes.values())):
+            return True
+        return sum(sizes) > self._settings.archive_backlog_bytes and size == max(sizes)
+
+
+class ArchiveFeed(Feed):
+    """One partition's changes for the archive. It measures them only once they are overdue."""
+
+    def __init__(self, feeds: ArchiveFeeds, hosted: HostedReplica, reader: Reader) -> None:
+        super().__init__(hosted, reader)
+        self._feeds = feeds
+        self._confirmed = reader.position
+        self._served = -1  # the position of the last reply
+        self._awaited = (0, 0.0)  # a position, and since when it is unconfirmed
+        self._measured: deque[tuple[int, int]] = deque()  # the last position and the bytes of each slice
+
+    @property
+    def confirmed(self) -> int:
+        """The highest position that the archiver has confirmed, or that was given up."""
+        return max(self._confirmed, self.reader.position)
+
+    def read(self, request: storage_pb2.ArchiveRead) -> storage_pb2.ArchiveRows:
+        """Take the archiver's confirmation, and return its next changes."""
+        applied = self.hosted.partition.applied
+        has_lost_entries = applied.epoch - request.epoch > AHEAD // 2  # an unsafe recovery reuses positions
+        is_gap = request.after < self.reader.position or has_lost_entries
+        if not (is_gap or request.after == self._served or self._continues(request)):
+            return storage_pb2.ArchiveRows(gap=True, diverged=True)
+        if self.confirmed < (confirmed := self._confirmable(request.confirmed)):
+            self._confirmed = confirmed
+            self._feeds.loop.wake(self.hosted)
+        if is_gap:
+            return storage_pb2.ArchiveRows(gap=True)
+        rows = change_slice(self.hosted.store, request.after)
+        self._served = rows.position
+        return rows
+
+    def _confirmable(self, position: int) -> int:
+        """Only FOREVER releases a sealed partition. A cursor can reach the seal before it knows the children."""
+        partition = self.hosted.partition
+        if (seal := partition.readers.span.end) and position != FOREVER:
+            return min(position, seal - 1)
+        return min(position, partition.applied.position)
+
+    def _continues(self, cursor: storage_pb2.ArchiveRead) -> bool:
+        is_ahead = cursor.after > self.hosted.partition.applied.position
+        return not is_ahead and continues(self.hosted.store, cursor, self.reader.position)
+
+    def send(self) -> None:
+        """Give up the backlog if it has grown too large."""
+        hosted, feeds = self.hosted, self._feeds
+        applied, now = hosted.partition.applied.position, feeds.clock.boottime()
+        position, since = self._awaited
+        if position <= self.confirmed:
+            self._awaited = (applied, now)
+            self.close()
+        elif now - since > STALLED_S:
+            if not has_change(hosted.store, self.confirmed, position):
+                self._awaited = (applied, now)
+                return
+            self._measure()
+            if feeds.must_give_up(self):
+                _log.warning("partition %d gives up the changes that the archive has not taken", hosted.partition_id)
+                self._confirmed = applied
+                self.close()
+                hosted.propose(encode_read({ARCHIVE_READER: applied}))  # the loop would wait for a sealed parent
+
+    def _measure(self) -> None:
+        """Add the next slice to the backlog, and subtract the confirmed ones."""
+        total, measured = self._feeds.backlogs.get(self, 0), self._measured
+        while measured and measured[0][0] <= self.confirmed:
+            total -= measured.popleft()[1]
+        last, size = measured[-1][0] if measured else self.confirmed, 0
+        with closing(self.hosted.store.rows(layout.change_key(last + 1), layout.prefix_end(layout.CHANGE))) as rows:
+            for count, (key, row) in enumerate(rows):
+                position, _ = layout.change_place(key)
+                if position != last and (count >= MEASURED_ROWS or size >= MEASURED_BYTES):
+                    self._feeds.loop.wake(self.hosted)
+                    break
+                last, size = position, size + len(row)
+        self._feeds.backlogs[self] = total + size
+        if measured and measured[-1][1] < MEASURED_BYTES:
+            size += measured.pop()[1]
+        measured.append((last, size))
+
+    def close(self) -> None:
+        """Forget the backlog's size."""
+        self._measured.clear()
+        self._feeds.backlogs.pop(self, None)

@@ -1,0 +1,67 @@
+"""What a consumer of change rows provides to the reader loop."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import NamedTuple
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.changes.readers import Fill, Reader
+from trizone.storagenode.state.changes.slices import ChangeSlice
+
+
+class Feed:
+    """One reader of one partition, for one term of leadership. By default it reads and confirms nothing.
+
+    The loop keeps `reader` equal to the applied state. Methods that read the store may raise CorruptItem.
+    """
+
+    def __init__(self, hosted: HostedReplica, reader: Reader) -> None:
+        self.hosted = hosted
+        self.reader = reader
+
+    @property
+    def confirmed(self) -> int:
+        """The position up to which the destination has every change durably."""
+        return self.reader.position
+
+    @property
+    def filled(self) -> bool:
+        """Whether the destination has all items that predate the reader."""
+        fill = self.reader.fill
+        return fill is not None and fill.done and self.confirmed >= fill.position
+
+    def wants(self) -> int | None:
+        """The position after which to read; None if there is no room for more."""
+        return None
+
+    def take(self, changes: ChangeSlice) -> None:
+        """Accept the slice that follows the position from `wants`."""
+
+    def fill_step(self, _fill: Fill, /) -> bytes | None:
+        """The next TOUCH entry of an unfinished backfill; None while the destination is busy."""
+        return None
+
+    def send(self) -> None:
+        """Start sending without blocking. Wake the loop when a reply arrives."""
+
+    def expire(self, _before_ms: int, /) -> bytes | None:
+        """The entry that gives up the changes made before this time, if there are any."""
+        return None
+
+    def close(self) -> None:
+        """The reader was removed, or the term has ended."""
+
+
+class Consumer(NamedTuple):
+    """One kind of reader.
+
+    Its progress is checkpointed on each tick of the loop, and sooner after `checkpoint_seconds` or `checkpoint_items`.
+    That bounds what a new leader resends. `Feed.expire` is called for changes older than `retention` seconds.
+    """
+
+    open: Callable[[HostedReplica, Reader], Feed]
+    checkpoint_seconds: float = inf
+    checkpoint_items: float = inf
+    retention: float = inf

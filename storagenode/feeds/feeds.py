@@ -1,0 +1,47 @@
+"""Assembles the reader loop and its consumers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.storagenode.feeds.feed import Consumer
+from trizone.storagenode.feeds.propagation import Propagation
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.feeds.regions import Regions
+from trizone.storagenode.feeds.shard_rollover import ShardRollover
+from trizone.storagenode.feeds.stream_trimming import StreamTrimming
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.changes.readers import STREAM
+
+
+class Followers:
+    """Everything on a node that follows change rows. `report` asks for an early report to auto-admin."""
+
+    def __init__(
+        self,
+        settings: StorageNodeSettings,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        topology: Callable[[], Topology],
+        requests: Executor,
+        report: Callable[[], None],
+        is_busy: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
+        self.indexes = Propagation(self.loop, clock, requests)
+        self.regions = Regions(self.loop, clock, settings.region_retention)
+        self.loop.register(STREAM, Consumer(StreamTrimming, retention=settings.stream_retention))
+        self._rollover = ShardRollover(
+            clock, replicas, topology, settings.stream_shard_seconds, settings.stream_retention
+        )
+
+    async def run(self) -> None:
+        """Follow changes until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.loop.run())
+            group.create_task(self._rollover.run())

@@ -1,0 +1,257 @@
+"""Orders the rows that one partition's leader sends to one global index, and tracks its progress. Pure.
+
+These rules ensure that a leader change neither loses nor duplicates a row:
+
+- Change rows are read and sent in position order, with one request in flight per index partition. A partition that has
+  accepted position p therefore has all its rows up to p, from any sender, and ignores rows at or below p.
+- Rows of one position are never split between two requests to a partition.
+- Several changes to one index row are coalesced into the last one, at its position.
+- Every change up to `cursor` is delivered or superseded by a later change. The cursor is checkpointed in the
+  partition's log; the next leader resumes there and resends some rows.
+- A touch (a backfill entry) sends the current item, which may be newer than the touch. The changes in between follow
+  and end with the same row.
+- When an index partition splits, both children inherit its accepted positions. Unacknowledged rows are queued again for
+  their new owners before any later row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Set
+from dataclasses import dataclass, field
+from itertools import chain
+from typing import NamedTuple
+
+from trizone.dynamo import codec
+from trizone.dynamo.change import Change
+from trizone.dynamo.codec import stamp_milliseconds
+from trizone.dynamo.indexes import IndexEntry, IndexProjection
+from trizone.dynamo.table import Index, Table
+from trizone.dynamo.values import Item, load
+
+REQUEST_ROWS_MAX = 200
+REQUEST_BYTES_MAX = 256 << 10
+"""Size limit of one request. A single row, or the rows of one position, may exceed it."""
+WAITING_ROWS_MAX = 4_000
+WAITING_BYTES_MAX = 4 << 20
+"""Reading pauses while this many bytes are queued."""
+
+_ROW_OVERHEAD = 32
+
+
+class Image(NamedTuple):
+    """An item as it was at a change."""
+
+    item: Item
+    body: bytes
+    size: int
+
+
+class Images(NamedTuple):
+    """A change, decoded once for all indexes. `stamp` and `flags` are those of the write."""
+
+    key: bytes
+    before: Image | None
+    after: Image | None
+    stamp: int
+    flags: int
+
+
+def image_of(key: bytes, stored: bytes) -> Image:
+    """The item in its stored bytes. Raises CorruptItem."""
+    codec.verify(key, stored)
+    body = codec.body_of(stored)
+    return Image(load(body), body, codec.size_of(stored))
+
+
+def images_of(change: Change) -> Images:
+    """The items before and after a change. Raises CorruptItem."""
+    header = codec.header_of(change.after)
+    gone = bool(header.flags & codec.TOMBSTONE)
+    before = image_of(change.key, change.before) if change.before else None
+    after = None if gone else image_of(change.key, change.after)
+    return Images(change.key, before, after, header.stamp, header.flags & ~codec.TOMBSTONE)
+
+
+class FedRow(NamedTuple):
+    """The new state of an index row. An empty `stored` deletes it.
+
+    `since_ms`: the time of the change, 0 for a touch. `replaces`: the position of the oldest undelivered change that
+    this one supersedes, 0 for none.
+    """
+
+    key: bytes
+    stored: bytes
+    position: int
+    since_ms: int
+    replaces: int = 0
+
+    def instead_of(self, older: FedRow) -> FedRow:
+        """This row, sent in place of an older one with the same key."""
+        return FedRow(self.key, self.stored, self.position, self.since_ms, older.replaces or older.position)
+
+
+@dataclass(frozen=True, slots=True)
+class FedBatch:
+    """The rows of one request to one index partition."""
+
+    destination: int
+    rows: tuple[FedRow, ...]
+
+    @property
+    def position(self) -> int:
+        """The last position in it."""
+        return self.rows[-1].position
+
+
+@dataclass(slots=True)
+class _Destination:
+    """One index partition: its queued rows in position order, and the request in flight."""
+
+    waiting: dict[bytes, FedRow] = field(default_factory=dict)
+    sent: FedBatch | None = None
+
+    def oldest(self) -> FedRow | None:
+        """The unacknowledged row with the lowest position."""
+        if self.sent is not None:
+            return self.sent.rows[0]
+        return next(iter(self.waiting.values()), None)
+
+
+class IndexFeed:
+    """Feeds one index from one partition of the table. `cursor` is where the reader stands in the applied state."""
+
+    def __init__(self, table: Table, index: Index, cursor: int) -> None:
+        self.index = index
+        self.read_to = cursor
+        """The position up to which change rows were read."""
+        self._projection = IndexProjection(table, index)
+        self._destinations: dict[int, _Destination] = {}
+        self.waiting_rows = 0
+        self._waiting_bytes = 0
+
+    @property
+    def cursor(self) -> int:
+        """The position from which the next leader can safely resume."""
+        oldest = [row.position for each in self._destinations.values() if (row := each.oldest()) is not None]
+        return min(oldest) - 1 if oldest else self.read_to
+
+    def has_delivered(self, position: int) -> bool:
+        """Whether the index shows every change up to `position`, or a later state of its row. The cursor alone does not
+        say so: it passes a change whose replacement still waits."""
+        return self.cursor >= position and not any(
+            0 < row.replaces <= position
+            for each in self._destinations.values()
+            for row in chain(each.sent.rows if each.sent else (), each.waiting.values())
+        )
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the queue is full, so that reading must pause."""
+        return self.waiting_rows >= WAITING_ROWS_MAX or self._waiting_bytes >= WAITING_BYTES_MAX
+
+    @property
+    def waiting_since_ms(self) -> int:
+        """When the oldest write was made that the index does not show, milliseconds since the epoch; 0: there is
+        none."""
+        rows = [row for each in self._destinations.values() if (row := each.oldest()) is not None]
+        return min((row.since_ms for row in rows if row.since_ms), default=0)
+
+    # --- in ---
+
+    def change(self, images: Images, position: int, route: Callable[[bytes], int]) -> None:
+        """Queue the index rows for a change. `route` maps a row key to its index partition."""
+        old, new = self._entry(images.key, images.before), self._entry(images.key, images.after)
+        if old == new:
+            return
+        since_ms = stamp_milliseconds(images.stamp)
+        if old is not None and (new is None or new.key != old.key):
+            self._add(FedRow(old.key, b"", position, since_ms), route)
+        if new is not None:
+            self._put(new, images.stamp, images.flags, position, since_ms, route)
+
+    def touch(self, key: bytes, stored: bytes, position: int, route: Callable[[bytes], int]) -> None:
+        """Queue the current item for the backfill entry at `position`. Raises CorruptItem."""
+        entry = self._entry(key, image_of(key, stored))
+        if entry is not None:
+            header = codec.header_of(stored)
+            self._put(entry, header.stamp, header.flags, position, 0, route)
+
+    def _entry(self, key: bytes, image: Image | None) -> IndexEntry | None:
+        return None if image is None else self._projection.entry(key, *image)
+
+    def _put(
+        self, entry: IndexEntry, stamp: int, flags: int, position: int, since_ms: int, route: Callable[[bytes], int]
+    ) -> None:
+        header = codec.ItemHeader(flags, 0, entry.size, stamp, position)
+        self._add(FedRow(entry.key, codec.encode(entry.key, entry.body, header), position, since_ms), route)
+
+    def _add(self, row: FedRow, route: Callable[[bytes], int]) -> None:
+        destination = self._destinations.setdefault(route(row.key), _Destination())
+        older = destination.waiting.pop(row.key, None)  # so that the order stays that of positions
+        destination.waiting[row.key] = row if older is None else row.instead_of(older)
+        self._count(row, 1)
+        if older is not None:
+            self._count(older, -1)
+
+    def _count(self, row: FedRow, sign: int) -> None:
+        self.waiting_rows += sign
+        self._waiting_bytes += sign * _bytes_of(row)
+
+    def reroute(self, partitions: Set[int], route: Callable[[bytes], int]) -> None:
+        """Move the rows of destinations that are not among these partitions. Their requests in flight are given up."""
+        for id_ in [id_ for id_ in self._destinations if id_ not in partitions]:
+            if (sent := self._destinations[id_].sent) is not None:
+                self.failed(sent)
+            for key, row in self._destinations.pop(id_).waiting.items():
+                self._destinations.setdefault(route(key), _Destination()).waiting[key] = row
+
+    # --- out ---
+
+    def awaits(self, batch: FedBatch) -> bool:
+        """Whether the batch is in flight, and was not given up by `reroute`."""
+        return batch.destination in self._destinations and self._destinations[batch.destination].sent is batch
+
+    def batches(self) -> list[FedBatch]:
+        """The next request for each idle partition. Marks them as in flight."""
+        ready = [(id_, each) for id_, each in self._destinations.items() if each.waiting and each.sent is None]
+        return [self._next(id_, each) for id_, each in ready]
+
+    def _next(self, id_: int, destination: _Destination) -> FedBatch:
+        rows: list[FedRow] = []
+        size = 0
+        for row in destination.waiting.values():
+            full = len(rows) >= REQUEST_ROWS_MAX or size + _bytes_of(row) > REQUEST_BYTES_MAX
+            if rows and full and row.position != rows[-1].position:
+                break
+            rows.append(row)
+            size += _bytes_of(row)
+        for row in rows:
+            del destination.waiting[row.key]
+        destination.sent = FedBatch(id_, tuple(rows))
+        return destination.sent
+
+    def taken(self, batch: FedBatch) -> None:
+        """The partition has durably accepted this batch."""
+        destination = self._destinations[batch.destination]
+        assert destination.sent is batch
+        destination.sent = None
+        for row in batch.rows:
+            self._count(row, -1)
+        if not destination.waiting:
+            del self._destinations[batch.destination]
+
+    def failed(self, batch: FedBatch) -> None:
+        """The batch's outcome is unknown: queue its rows again."""
+        destination = self._destinations[batch.destination]
+        assert destination.sent is batch
+        destination.sent = None
+        again = {row.key: row for row in batch.rows if row.key not in destination.waiting}
+        for row in batch.rows:
+            if row.key not in again:
+                destination.waiting[row.key] = destination.waiting[row.key].instead_of(row)
+                self._count(row, -1)
+        destination.waiting = again | destination.waiting
+
+
+def _bytes_of(row: FedRow) -> int:
+    return len(row.key) + len(row.stored) + _ROW_OVERHEAD

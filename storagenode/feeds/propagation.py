@@ -1,0 +1,229 @@
+"""Propagates changes from the partitions that this node leads to their global indexes.
+
+`index_feed` decides the order and explains why a leader change loses and duplicates nothing. Changes that arrive during
+a request are batched into the next one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from functools import partial
+from typing import NamedTuple
+
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.executor import Executor as RequestExecutor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.change import Touch
+from trizone.dynamo.codec import verify
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.keys import next_key
+from trizone.storagenode.feeds.feed import Consumer, Feed
+from trizone.storagenode.feeds.index_feed import FedBatch, FedRow, Images, IndexFeed, images_of
+from trizone.storagenode.feeds.index_waits import IndexWaits
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.state.changes.readers import INDEX, Fill, Reader, index_reader
+from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.commands.indexes import encode_touch
+from trizone.storagenode.storage.store import Store
+
+TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
+"""Limits on the items covered by one backfill entry."""
+FILL_WAITING_ROWS_MAX = 1_000
+"""The backfill pauses while more rows than this are queued, to leave room for writes."""
+CHECKPOINT_ITEMS = 2_000
+
+
+class IndexLag(NamedTuple):
+    """How far an index is behind one partition of its table."""
+
+    partition: int
+    table_name: str
+    index_name: str
+    seconds: float
+    rows: int
+
+
+class _SharedImages:
+    """Decodes the items of a slice once for all indexes."""
+
+    def __init__(self) -> None:
+        self._slice: ChangeSlice | None = None
+        self._rows: list[tuple[int, Images | Touch]] = []
+
+    def of(self, changes: ChangeSlice) -> list[tuple[int, Images | Touch]]:
+        """The slice's rows, decoded. Raises CorruptItem."""
+        if changes is not self._slice:
+            self._rows = [(at, row if isinstance(row, Touch) else images_of(row)) for at, row in changes.rows]
+            self._slice = changes
+        return self._rows
+
+
+class IndexSender(Feed):
+    """Sends the changes of one partition to one global index."""
+
+    def __init__(
+        self,
+        loop: ReaderLoop,
+        requests: RequestExecutor,
+        images: _SharedImages,
+        hosted: HostedReplica,
+        reader: Reader,
+    ) -> None:
+        super().__init__(hosted, reader)
+        self._loop = loop
+        self._requests = requests
+        self._images = images
+        self.index_table = int(reader.id)
+        schema = hosted.partition.applied_schema
+        assert schema is not None, "only a schema adds readers"
+        self._table_name = schema.name
+        index = next(each for each in schema.global_indexes if each.table == self.index_table)
+        self._queue = IndexFeed(schema, index, reader.position)
+        self._partitions: Sequence[Partition] = ()
+        self._waits = IndexWaits()
+        self._began_at = hosted.partition.applied.position
+
+    @property
+    def confirmed(self) -> int:
+        """The position from which the next leader can safely resume."""
+        return self._queue.cursor
+
+    def wants(self) -> int | None:
+        """Reads while the queue has room and the index's partitions are known."""
+        if self._queue.is_full or not self._requests.topology.partitions_of(self.index_table):
+            return None
+        return self._queue.read_to
+
+    def take(self, changes: ChangeSlice) -> None:
+        """Queue the index rows that follow from the changes: none if an item is damaged."""
+        self._follow_splits()
+        rows = self._images.of(changes)
+        touched = {position: self._touched(row) for position, row in rows if isinstance(row, Touch)}
+        for position, row in rows:
+            if isinstance(row, Touch):
+                for key, stored in touched[position]:
+                    self._queue.touch(key, stored, position, self._route)
+            else:
+                self._queue.change(row, position, self._route)
+        self._queue.read_to = changes.through
+
+    def fill_step(self, fill: Fill) -> bytes | None:
+        """Backfills once the previous step is read and the queue is short."""
+        if self._queue.read_to < fill.position or self._queue.waiting_rows > FILL_WAITING_ROWS_MAX:
+            return None
+        return _next_touch(self.hosted.store, self.index_table, fill.through)
+
+    def send(self) -> None:
+        """Send the next batch to each idle index partition, and answer the waits that are over."""
+        self._follow_splits()
+        for batch in self._queue.batches():
+            self._send(batch)
+        self._waits.check(self._queue)
+
+    def wait(self, wait: storage_pb2.IndexWait, responder: Responder) -> None:
+        """Reply when the index has the partition's writes."""
+        # The previous leader's cursor may have passed a change whose replacement only this leader delivers.
+        position = max(wait.position or self.hosted.partition.applied.position, self._began_at)
+        self._waits.add(position, wait.wait_ms / 1000, responder)
+        self._loop.wake(self.hosted)
+
+    def lag(self, now_ms: float) -> IndexLag:
+        """How far the index is behind."""
+        queue = self._queue
+        seconds = max(0.0, now_ms - queue.waiting_since_ms) / 1000 if queue.waiting_since_ms else 0.0
+        return IndexLag(self.hosted.partition_id, self._table_name, queue.index.name, seconds, queue.waiting_rows)
+
+    def _touched(self, touch: Touch) -> list[tuple[bytes, bytes]]:
+        """The items of a backfill step of this index. Raises CorruptItem."""
+        keys = touch.keys if touch.index_table == self.index_table else ()
+        items = [(key, stored) for key in keys if (stored := self.hosted.store.get(key)) is not None]
+        for key, stored in items:
+            verify(key, stored)
+        return items
+
+    def _follow_splits(self) -> None:
+        partitions = self._requests.topology.partitions_of(self.index_table)
+        if partitions and partitions is not self._partitions:
+            self._partitions = partitions
+            self._queue.reroute({each.id for each in partitions}, self._route)
+
+    def _route(self, key: bytes) -> int:
+        return self._requests.topology.partition_for(self.index_table, key).id
+
+    def _send(self, batch: FedBatch) -> None:
+        table = self._requests.topology.table(self.index_table)
+        if table is None:  # dropped, or not known here yet
+            self._failed(batch)
+            return
+        write = storage_pb2.IndexWrite(
+            source=self.hosted.partition_id, position=batch.position, rows=[_wire_row(row) for row in batch.rows]
+        )
+        call = Call(table, batch.rows[0].key, write, partition=batch.destination)
+        self._requests.submit(call, partial(self._answered, batch))
+
+    def _answered(self, batch: FedBatch, result: storage_pb2.Reply | ApiError) -> None:
+        self._follow_splits()
+        if not self._queue.awaits(batch):
+            self._loop.wake(self.hosted)
+        elif isinstance(result, ApiError) or not result.HasField("write"):
+            self._failed(batch)
+        else:
+            self._queue.taken(batch)
+            self._loop.wake(self.hosted)
+
+    def _failed(self, batch: FedBatch) -> None:
+        self._queue.failed(batch)
+        self._loop.wake_later(self.hosted)
+
+
+class Propagation:
+    """The global indexes of all partitions that this node leads."""
+
+    def __init__(self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor) -> None:
+        self._loop = loop
+        self._clock = clock
+        sender = partial(IndexSender, loop, requests, _SharedImages())
+        loop.register(INDEX, Consumer(sender, checkpoint_items=CHECKPOINT_ITEMS))
+
+    def await_index(self, hosted: HostedReplica, wait: storage_pb2.IndexWait, responder: Responder) -> None:
+        """Reply when the index has the partition's writes. The replica leads and has applied all that it answered."""
+        name = index_reader(wait.index_table)
+        if isinstance(sender := self._loop.feed(hosted, name), IndexSender):
+            sender.wait(wait, responder)
+        elif name in hosted.partition.readers.positions:
+            responder.refuse(hosted.not_serving())
+        else:  # the index was deleted
+            responder.statistics(storage_pb2.StatisticsReply())
+
+    def filled(self, hosted: HostedReplica) -> frozenset[int]:
+        """The global indexes, by their tables, that hold all of this partition, as far as its leader knows."""
+        feeds = self._loop.feeds(hosted)
+        return frozenset(feed.index_table for feed in feeds if isinstance(feed, IndexSender) and feed.filled)
+
+    def lags(self) -> list[IndexLag]:
+        """How far each index is behind, for every partition led here."""
+        now_ms = self._clock.wall() * 1000
+        return [feed.lag(now_ms) for feed in self._loop.feeds() if isinstance(feed, IndexSender)]
+
+
+def _next_touch(store: Store, index: int, through: bytes) -> bytes:
+    """The entry that touches the items that follow `through`."""
+    start = next_key(through) if through else b""
+    keys, size, done = [], 0, True
+    with closing(store.scan(start, b"")) as rows:
+        for key, stored in rows:
+            keys.append(key)
+            size += len(stored)
+            if len(keys) >= TOUCHED_ROWS or size >= TOUCHED_BYTES:
+                done = False
+                break
+    return encode_touch(index, keys, keys[-1] if keys else through, done=done)
+
+
+def _wire_row(row: FedRow) -> storage_pb2.IndexRow:
+    return storage_pb2.IndexRow(key=row.key, stored=row.stored, position=row.position)

@@ -1,0 +1,289 @@
+"""The one loop that drives every reader of change rows on the partitions that this node leads.
+
+It reads, backfills, sends, checkpoints and enforces retention. An applied entry, a reply or a role change wakes a
+partition. Delivery is at least once: a new leader resumes at the last checkpoint, and destinations ignore duplicates.
+
+After a split a reader finishes the sealed parent before it starts on a child, which keeps each item's changes in order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from math import inf
+from typing import Final
+
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.feeds.feed import Consumer, Feed
+from trizone.storagenode.feeds.parent_wait import ParentWait
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders
+from trizone.storagenode.state.changes.slices import has_change, read_changes
+from trizone.storagenode.state.commands.indexes import encode_read
+from trizone.storagenode.storage.store import StoreBroken
+
+TICK_SECONDS: Final = 5.0
+PAUSE_SECONDS: Final = 0.1
+"""Delay before retrying a failed request or rereading damaged rows."""
+BUSY_FILL_SECONDS: Final = 0.05
+"""The least time between two backfill steps of a busy node, over all its partitions."""
+CHECKS_PER_RETENTION: Final = 10
+CHECK_SECONDS_MAX: Final = 60.0
+
+
+@dataclass(slots=True, eq=False)
+class _OpenReader:
+    """A feed and the loop's record of it."""
+
+    feed: Feed
+    consumer: Consumer
+    checkpointed_at: float = -inf
+    items: int = 0
+    """Items read since the last checkpoint."""
+    fill_entry: int = 0
+    """The position of the last backfill entry proposed."""
+    filled: bool = False
+    parent: ParentWait | None = None
+    """Set until the reader has finished the parent partition."""
+
+
+@dataclass(slots=True, eq=False)
+class _LedPartition:
+    """A partition in one term of this node's leadership. `readers` matches the applied `state`."""
+
+    epoch: int
+    state: ChangeReaders = field(default_factory=lambda: NO_READERS)
+    readers: dict[bytes, _OpenReader] = field(default_factory=dict)
+    checkpoint_entry: int = 0
+
+
+class ReaderLoop:
+    """All readers of a node. `report` asks for an early report to auto-admin. Backfills yield while `is_busy`."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        requests: Executor,
+        report: Callable[[], None],
+        is_busy: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._is_busy = is_busy
+        self._filled_at = -inf
+        self._clock = clock
+        self._replicas = replicas
+        self._requests = requests
+        self._report = report
+        self._consumers: dict[str, Consumer] = {}
+        self._led: dict[HostedReplica, _LedPartition] = {}
+        self._woken: dict[HostedReplica, None] = {}
+        self._paused: dict[HostedReplica, None] = {}
+        self._any_woken = asyncio.Event()
+        self._any_paused = asyncio.Event()
+
+    def register(self, kind: str, consumer: Consumer) -> None:
+        """Serve the readers of this kind. Call it before `run`."""
+        self._consumers[kind] = consumer
+
+    def feed(self, hosted: HostedReplica, name: bytes) -> Feed | None:
+        """A reader's feed; None if the reader does not exist or this replica does not lead."""
+        led = self._open(hosted)
+        return led.readers[name].feed if led is not None and name in led.readers else None
+
+    def feeds(self, hosted: HostedReplica | None = None) -> list[Feed]:
+        """The open feeds of one partition, or of all."""
+        partitions = self._led.values() if hosted is None else [self._led.get(hosted)]
+        return [each.feed for led in partitions if led is not None for each in led.readers.values()]
+
+    # --- scheduling ---
+
+    def wake(self, hosted: HostedReplica) -> None:
+        """Schedule the partition."""
+        self._woken[hosted] = None
+        self._any_woken.set()
+
+    def wake_later(self, hosted: HostedReplica) -> None:
+        """Schedule the partition after a pause: once, however many of its requests have failed."""
+        self._paused[hosted] = None
+        self._any_paused.set()
+
+    def wake_all(self) -> None:
+        """Schedule all partitions, because the partition map has changed."""
+        for hosted in self._led:
+            self.wake(hosted)
+
+    async def run(self) -> None:
+        """Drive the readers until cancelled."""
+        retention = min(consumer.retention for consumer in self._consumers.values())
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._run_woken())
+            group.create_task(self._run_paused())
+            group.create_task(self._run_every(TICK_SECONDS, self.tick))
+            group.create_task(self._run_every(min(CHECK_SECONDS_MAX, retention / CHECKS_PER_RETENTION), self.expire))
+
+    async def _run_woken(self) -> None:
+        while await self._any_woken.wait():
+            self._any_woken.clear()
+            woken, self._woken = self._woken, {}
+            for hosted in woken:
+                with self._reporting_damage(hosted):
+                    self.advance(hosted)
+                await asyncio.sleep(0)
+
+    async def _run_paused(self) -> None:
+        while await self._any_paused.wait():
+            await asyncio.sleep(PAUSE_SECONDS)
+            self._any_paused.clear()
+            paused, self._paused = self._paused, {}
+            for hosted in paused:
+                self.wake(hosted)
+
+    async def _run_every(self, seconds: float, visit: Callable[[HostedReplica], None]) -> None:
+        while True:
+            await asyncio.sleep(seconds)
+            leaders = [hosted for hosted in self._replicas() if hosted.partition.readers and hosted.serving]
+            for hosted in dict.fromkeys((*self._led, *leaders)):
+                with self._reporting_damage(hosted):
+                    visit(hosted)
+                await asyncio.sleep(0)
+
+    @contextmanager
+    def _reporting_damage(self, hosted: HostedReplica) -> Iterator[None]:
+        """Have a damaged replica repaired, and try again. Readers never skip a row."""
+        try:
+            yield
+        except (CorruptItem, StoreBroken) as error:
+            hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+            self.wake_later(hosted)
+
+    # --- one partition ---
+
+    def advance(self, hosted: HostedReplica) -> bool:
+        """Take one step for each reader. Returns whether more can be read now; the partition is then scheduled."""
+        led = self._open(hosted)
+        if led is None:
+            return False
+        more = self._read(hosted, led)
+        for each in led.readers.values():
+            if each.parent is None:
+                self._fill(hosted, each)
+            else:
+                self.wake_later(hosted)
+            each.feed.send()
+        if any(map(self._checkpoint_due, led.readers.values())):
+            self._checkpoint(hosted, led)
+        if more:
+            self.wake(hosted)
+        return more
+
+    def tick(self, hosted: HostedReplica) -> None:
+        """Checkpoint all progress, and schedule the partition for feeds that send by time."""
+        if (led := self._open(hosted)) is not None:
+            self._checkpoint(hosted, led)
+            self.wake(hosted)
+
+    def expire(self, hosted: HostedReplica) -> None:
+        """Give up the changes that are older than their reader's retention."""
+        led = self._open(hosted)
+        for each in led.readers.values() if led is not None else ():
+            before_ms = int(max(-1, (self._clock.wall() - each.consumer.retention) * 1000))  # the retention may be inf
+            with self._reporting_damage(hosted):
+                if (entry := each.feed.expire(before_ms)) is not None:
+                    hosted.propose(entry)
+
+    def _open(self, hosted: HostedReplica) -> _LedPartition | None:
+        """Open and close feeds to match the replica's role and applied state. None if it has none to run."""
+        led, state = self._led.get(hosted), hosted.partition.readers
+        runs = hosted.serving and not hosted.dropped and bool(state)
+        if led is not None and (not runs or led.epoch != hosted.replica.epoch):
+            self._match(hosted, self._led.pop(hosted), NO_READERS)
+            led = None
+        if not runs:
+            return None
+        if led is None:
+            led = self._led[hosted] = _LedPartition(hosted.replica.epoch)
+        if led.state is not state:
+            self._match(hosted, led, state)
+        return led
+
+    def _match(self, hosted: HostedReplica, led: _LedPartition, state: ChangeReaders) -> None:
+        before, led.readers, led.state = led.readers, {}, state
+        for reader in state.all:
+            consumer = self._consumers[reader.kind]
+            each = before.pop(reader.name, None) or _OpenReader(consumer.open(hosted, reader), consumer)
+            each.feed.reader, led.readers[reader.name] = reader, each
+            if reader.position >= state.span.start:
+                each.parent = None
+            elif each.parent is None:
+                each.parent = ParentWait(each.feed, self._requests, self._clock, partial(self.wake, hosted))
+        for each in before.values():
+            each.feed.close()
+
+    def _read(self, hosted: HostedReplica, led: _LedPartition) -> bool:
+        """Read the next slice, once for all feeds at the same position. Returns whether rows are left."""
+        applied, more = hosted.partition.applied.position, False
+        by_position: dict[int, list[_OpenReader]] = {}
+        for each in led.readers.values():
+            if each.parent is None and (after := each.feed.wants()) is not None and after < applied:
+                by_position.setdefault(after, []).append(each)
+        for after, readers in by_position.items():
+            with self._reporting_damage(hosted):
+                changes = read_changes(hosted.store, after)
+                for each in readers:
+                    each.feed.take(changes)
+                    each.items += changes.items
+                more = more or changes.more
+        return more
+
+    def _fill(self, hosted: HostedReplica, each: _OpenReader) -> None:
+        fill = each.feed.reader.fill
+        if fill is None or each.filled or hosted.partition.readers.span.end:
+            return
+        if each.feed.filled:
+            each.filled = True
+            self._report()
+        elif not fill.done and each.fill_entry <= hosted.partition.applied.position:
+            now = self._clock.boottime()
+            if now - self._filled_at < BUSY_FILL_SECONDS and self._is_busy():
+                self.wake_later(hosted)
+            elif (entry := each.feed.fill_step(fill)) is None:
+                each.fill_entry = 0
+            else:
+                self._filled_at, each.fill_entry = now, hosted.propose(entry)
+
+    def _checkpoint_due(self, each: _OpenReader) -> bool:
+        if each.parent is not None or each.feed.hosted.partition.readers.span.end:  # a child waits for this
+            return bool(_progress(each))
+        waited = self._clock.boottime() - each.checkpointed_at
+        is_due = each.items >= each.consumer.checkpoint_items or waited > each.consumer.checkpoint_seconds
+        return is_due and bool(_progress(each))
+
+    def _checkpoint(self, hosted: HostedReplica, led: _LedPartition) -> None:
+        """Record the confirmed positions in the partition's log."""
+        if led.checkpoint_entry > hosted.partition.applied.position:
+            return
+        positions = {}
+        for name, each in led.readers.items():
+            if position := _progress(each):
+                positions[name] = position
+                each.checkpointed_at, each.items = self._clock.boottime(), 0
+        if positions:
+            led.checkpoint_entry = hosted.propose(encode_read(positions))
+
+
+def _progress(each: _OpenReader) -> int:
+    """The position to checkpoint, or 0. It must free a change row or pass a split, so idle partitions write nothing."""
+    feed, span = each.feed, each.feed.hosted.partition.readers.span
+    if each.parent is not None:
+        return span.start if each.parent.is_over() else 0
+    position, confirmed = feed.reader.position, feed.confirmed
+    if confirmed > position and (
+        position < span.end <= confirmed or has_change(feed.hosted.store, position, confirmed)
+    ):
+        return confirmed
+    return 0

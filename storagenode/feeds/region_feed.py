@@ -1,0 +1,134 @@
+"""Another region as a reader of change rows. A replicator pulls the changes with long polls and confirms them."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from dataclasses import dataclass
+from typing import Final
+
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.regions import region_of
+from trizone.dynamo.table import Table
+from trizone.storagenode.feeds.feed import Feed
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.changes.readers import Fill, Reader
+from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.commands.regions import encode_cut_off
+
+HOLD_SECONDS: Final = 3.0
+"""Another replicator may take over a region's reads once the current one has been silent this long."""
+WAIT_MS_MAX: Final = 1_000
+"""How long a request waits for a change. Replicators are more patient with silent nodes than routers are."""
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _LongPoll:
+    """A request that waits for a change, and the reply so far."""
+
+    responder: Responder
+    wait_ms: int
+    expects_active: bool
+    found: reads.Slice
+    timer: asyncio.TimerHandle | None = None
+
+
+class RegionFeed(Feed):
+    """The changes of one partition for one region. One replicator reads at a time; the others stand by."""
+
+    def __init__(self, clock: Clock, hosted: HostedReplica, reader: Reader) -> None:
+        super().__init__(hosted, reader)
+        self._clock = clock
+        self._number = int(reader.id)
+        self._confirmed = reader.position
+        self._replicator, self._held_until = 0, 0.0
+        self._poll: _LongPoll | None = None
+
+    @property
+    def confirmed(self) -> int:
+        """The highest position that a replicator has confirmed."""
+        return max(self._confirmed, self.reader.position)
+
+    def poll(self, request: storage_pb2.ReadChanges, responder: Responder) -> None:
+        """Accept a replicator's request. The loop's next step answers it or lets it wait."""
+        now = self._clock.boottime()
+        # A slow replicator that has lost its turn still knows what the region has.
+        if self._confirmed < request.confirmed <= self.hosted.partition.applied.position:
+            self._confirmed = request.confirmed
+        if self._replicator not in (0, request.reader) and self._held_until > now:
+            # Standby replicators need `filled` too: a backfill is complete only when all partitions have finished.
+            responder.changes(storage_pb2.ChangesReply(busy=True, next=request.after, filled=self.filled))
+            return
+        self._replicator, self._held_until = request.reader, now + HOLD_SECONDS
+        self._answer()
+        nothing = reads.Slice([], max(request.after, self.reader.position), False)
+        self._poll = _LongPoll(responder, min(request.wait_ms, WAIT_MS_MAX), request.expect_active, nothing)
+
+    def wants(self) -> int | None:
+        """Reads only while a replicator waits."""
+        return None if self._poll is None else self._poll.found.next
+
+    def take(self, changes: ChangeSlice) -> None:
+        """Select the region's rows for the waiting request."""
+        assert self._poll is not None
+        self._poll.found = reads.rows_for(self.hosted.store, self._table, self._number, changes)
+
+    def fill_step(self, fill: Fill) -> bytes | None:
+        """Backfills only once the region has caught up."""
+        poll = self._poll
+        if poll is None or poll.found.rows or poll.found.more or poll.found.next < fill.position:
+            return None
+        return reads.next_fill(self.hosted.store, self._number, fill.through)
+
+    def send(self) -> None:
+        """Answer the request if there is a change, or let it wait."""
+        poll = self._poll
+        if poll is None:
+            return
+        end = self.hosted.partition.readers.span.end
+        # The children wait until the replicator has learned of the split and confirmed the parent's end.
+        announces_end = end and (poll.expects_active or self.confirmed < end <= poll.found.next)
+        if poll.found.rows or poll.found.more or not poll.wait_ms or announces_end:
+            self._answer()
+        elif poll.timer is None:
+            poll.timer = asyncio.get_running_loop().call_later(poll.wait_ms / 1000, self._answer)
+
+    def expire(self, before_ms: int) -> bytes | None:
+        """Cuts the region off if its backlog is older than the retention."""
+        if not 0 < reads.oldest_change_ms(self.hosted.store, self.reader.position) < before_ms:
+            return None
+        region = region_of(self._table, self._number)
+        _log.error("partition %d cuts off region %s, which is too far behind", self.hosted.partition_id, region)
+        return encode_cut_off(self._number)
+
+    def close(self) -> None:
+        """Refuse the waiting request, so that it is sent to the current leader."""
+        if (poll := self._end_poll()) is not None:
+            poll.responder.refuse(self.hosted.not_serving())
+
+    @property
+    def _table(self) -> Table:
+        table = self.hosted.partition.applied_schema
+        assert table is not None, "only a schema adds readers"
+        return table
+
+    def _answer(self) -> None:
+        if (poll := self._end_poll()) is not None:
+            rows, next_, more = poll.found
+            poll.responder.changes(
+                storage_pb2.ChangesReply(
+                    rows=rows, next=next_, more=more, cursor=self.reader.position, filled=self.filled
+                )
+            )
+
+    def _end_poll(self) -> _LongPoll | None:
+        poll, self._poll = self._poll, None
+        if poll is not None and poll.timer is not None:
+            poll.timer.cancel()
+            poll.responder.received_at = self._clock.boottime()  # a long poll does not count as latency
+        return poll

@@ -1,0 +1,106 @@
+"""Answers replicators on the partitions that this node leads: changes, progress, tombstones and comparisons."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.codec import make_stamp
+from trizone.dynamo.regions import OWN, RETURNED, is_global, readers_of
+from trizone.storagenode.feeds.feed import Consumer
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
+from trizone.storagenode.feeds.region_feed import RegionFeed
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.requests import Responder
+from trizone.storagenode.state.changes import regional_reads as reads
+from trizone.storagenode.state.changes.readers import REGION, region_reader
+from trizone.storagenode.state.commands.regions import encode_clock, encode_tombstones
+
+CHECKPOINT_SECONDS: Final = 0.5
+"""Minimum interval between checkpoints of a region's progress. Later changes are resent after a crash."""
+
+
+@dataclass(slots=True)
+class _LeaderState:
+    """A partition in one term of leadership: where the tombstone scan resumes, and the last CLOCK entry's position."""
+
+    epoch: int
+    tombstones_through: bytes = b""
+    clock_at: int = 0
+
+
+class Regions:
+    """Serves replicators for all partitions. `retention`: seconds that undelivered changes are kept."""
+
+    def __init__(self, loop: ReaderLoop, clock: Clock, retention: float) -> None:
+        self._loop = loop
+        self._clock = clock
+        self._led: WeakKeyDictionary[HostedReplica, _LeaderState] = WeakKeyDictionary()
+        loop.register(REGION, Consumer(partial(RegionFeed, clock), CHECKPOINT_SECONDS, retention=retention))
+
+    def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
+        """Answer a request of `REGION_KINDS`. Raises CorruptItem."""
+        if not hosted.serving or not hosted.replica.may_read(self._clock.boottime()):
+            responder.refuse(hosted.not_serving())
+            return
+        kind = request.WhichOneof("operation")
+        table = hosted.partition.applied_schema
+        if table is None or not is_global(table) or table.schema_version != request.schema_version:
+            responder.refuse(hosted.not_serving())
+            return
+        match kind:
+            case "read_changes":
+                self._read_changes(hosted, request.read_changes, responder)
+            case "read_region":
+                responder.region(self._state(hosted, request.read_region))
+            case "drop_tombstones":
+                responder.write(self._drop_tombstones(hosted, request.drop_tombstones))
+            case "digest":
+                responder.digest(reads.digest_of(hosted.store, table, request.digest))
+            case _:
+                now_ms = int(self._clock.wall() * 1000)
+                responder.range(reads.range_of(hosted.store, table, request.read_range, now_ms))
+
+    def _of(self, hosted: HostedReplica) -> _LeaderState:
+        led = self._led.get(hosted)
+        if led is None or led.epoch != hosted.replica.epoch:
+            led = self._led[hosted] = _LeaderState(hosted.replica.epoch)
+        return led
+
+    def _read_changes(self, hosted: HostedReplica, request: storage_pb2.ReadChanges, responder: Responder) -> None:
+        feed = self._loop.feed(hosted, region_reader(request.number))
+        if isinstance(feed, RegionFeed):
+            feed.poll(request, responder)
+            self._loop.advance(hosted)
+        elif request.number in hosted.partition.readers.cut_off:
+            responder.changes(storage_pb2.ChangesReply(cut_off=True))
+        else:
+            responder.refuse(hosted.not_serving())
+
+    def _state(self, hosted: HostedReplica, request: storage_pb2.ReadRegion) -> storage_pb2.RegionReply:
+        led, partition = self._of(hosted), hosted.partition
+        now_ms = int(self._clock.wall() * 1000)
+        stamp = make_stamp(min(request.settle_ms, now_ms), 0)
+        settles = request.settle_ms and not partition.readers.span.end
+        if settles and stamp > partition.applied.stamp and led.clock_at <= partition.applied.position:
+            partition.items.observe_stamp(stamp)
+            led.clock_at = hosted.propose(encode_clock(stamp))
+        return reads.state_of(hosted.store, partition.readers, request.number, request.taken)
+
+    def _drop_tombstones(self, hosted: HostedReplica, request: storage_pb2.DropTombstones) -> storage_pb2.WriteReply:
+        led, table = self._of(hosted), hosted.partition.applied_schema
+        assert table is not None
+        numbers = None
+        if not request.orphans:
+            present = {replica.number for replica in readers_of(table)}
+            numbers = frozenset({OWN, RETURNED} | present)
+        found, led.tombstones_through = reads.old_tombstones(
+            hosted.store, led.tombstones_through, request.stamp, numbers
+        )
+        if found:
+            hosted.propose(encode_tombstones(found))
+        return storage_pb2.WriteReply(dropped=len(found), more=bool(led.tombstones_through))

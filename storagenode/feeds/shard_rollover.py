@@ -1,0 +1,89 @@
+"""Closes stream shards when they are old, whether or not they have records, and removes those that have expired."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+from itertools import pairwise
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.runtime.clock import Clock
+from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.table import TableStream
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.changes.stream_ranges import StreamRange
+from trizone.storagenode.state.changes.stream_shards import (
+    FIRST,
+    ShardsCommand,
+    encode_shards,
+    newest_shard,
+    shards_from,
+)
+from trizone.storagenode.state.changes.streams import has_changes
+from trizone.storagenode.storage.store import Store, StoreBroken
+
+CHECKS_PER_LIFETIME = 4
+CHECK_SECONDS_MAX = 60.0
+EXPIRED_MAX = 256
+"""Shards that one entry removes."""
+
+_log = logging.getLogger(__name__)
+
+
+class ShardRollover:
+    """Rolls over the shards of the partitions that this node leads. `lifetime` and `retention` are in seconds."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        replicas: Callable[[], Iterable[HostedReplica]],
+        topology: Callable[[], Topology],
+        lifetime: float,
+        retention: float,
+    ) -> None:
+        self._clock = clock
+        self._replicas = replicas
+        self._topology = topology
+        self._lifetime = lifetime
+        self._retention = retention
+
+    async def run(self) -> None:
+        """Check all streams at intervals, until cancelled."""
+        while True:
+            await asyncio.sleep(min(CHECK_SECONDS_MAX, self._lifetime / CHECKS_PER_LIFETIME))
+            await self.check_all()
+
+    async def check_all(self) -> None:
+        """Propose what is due now."""
+        if not self._topology().enabled(Feature.CLOSING_SHARDS):
+            return
+        for hosted in list(self._replicas()):
+            if hosted.serving and hosted.partition.readers.streams:
+                try:
+                    self._check(hosted)
+                except (CorruptItem, StoreBroken) as error:
+                    _log.error("partition %d cannot roll its shards over: %s", hosted.partition_id, error)
+                await asyncio.sleep(0)
+
+    def _check(self, hosted: HostedReplica) -> None:
+        schema, now = hosted.partition.applied_schema, self._clock.wall()
+        for stream in schema.streams if schema is not None else ():
+            known = hosted.partition.readers.streams.get(stream.label)
+            if known and (command := due(hosted.store, stream, known, now, self._lifetime, self._retention)):
+                hosted.propose(encode_shards(command))
+
+
+def due(
+    store: Store, stream: TableStream, known: StreamRange, now: float, lifetime: float, retention: float
+) -> ShardsCommand | None:
+    """What to propose for a stream at `now`, if anything. Raises CorruptItem."""
+    newest, now_ms = newest_shard(store, stream.label), int(now * 1000)
+    closes = not known.end and now_ms - (newest or stream.enabled_ms) > lifetime * 1000
+    expired = []
+    for shard, child in pairwise(shards_from(store, stream.label, known, FIRST, EXPIRED_MAX + 1)):
+        if child.shard > now_ms - retention * 1000 or has_changes(store, known.trimmed + 1, shard.end):
+            break
+        expired.append(shard.shard)
+    return ShardsCommand(stream.label, now_ms if closes else 0, newest, tuple(expired)) if closes or expired else None

@@ -1,0 +1,132 @@
+"""What leaders do when disks are short of space: move to a replica that has room, or refuse growing writes.
+
+Nodes learn of each other's disks from replication frames, so this works without auto-admin.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.wire.common_pb2 import Refusal
+from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.space.admission import quorum_has_room
+from trizone.storagenode.space.disk_space import DiskSpace
+
+CHECK_SECONDS: Final = 0.25
+HAND_OVER_SECONDS: Final = 0.02
+"""The interval while leaders are being handed over."""
+LAG_ENTRIES_MAX: Final = 64
+"""A successor may lack this many entries. The partition serves nothing while they are sent."""
+LOG_TOO_LARGE: Final = (
+    "The log of a storage node is larger than log_bytes_max: only reads and deletes are served until snapshots trim it"
+)
+
+
+class Pressure:
+    """Acts on the disk space of this node and its peers."""
+
+    def __init__(
+        self,
+        settings: StorageNodeSettings,
+        clock: Clock,
+        log: NodeLog,
+        flusher: Flusher,
+        space: DiskSpace,
+        replicas: ReplicaDirectory,
+        peers: Peers,
+        hand_overs: HandOvers,
+        report_soon: Callable[[], None],
+    ) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._log = log
+        self._flusher = flusher
+        self._space = space
+        self._replicas = replicas
+        self._peers = peers
+        self._hand_overs = hand_overs
+        self._report_soon = report_soon
+
+    async def run(self) -> None:
+        """Measure the disk, publish its state and move leaders off it, until cancelled."""
+        space = self._space
+        # Disks often fill up together. Peers get the time to notice and say so, since elections need space too.
+        grace = 2 * CHECK_SECONDS + 2 * self._settings.beat_interval
+        while True:
+            space.measure(log_is_short=self._flusher.short_of_space)
+            if self._peers.short_of_space != space.short:
+                self._peers.short_of_space = space.short
+                self._report_soon()
+            moving = space.short and self._clock.boottime() - space.short_since >= grace and self._hand_over()
+            await asyncio.sleep(HAND_OVER_SECONDS if moving else CHECK_SECONDS)
+
+    @property
+    def limits_writes(self) -> bool:
+        """Whether this node or a peer is short of space, so that `refusal` may refuse a write."""
+        return bool(
+            self._space.short
+            or self._flusher.short_of_space
+            or self._log.size > self._settings.log_bytes_max
+            or self._peers.short_nodes
+        )
+
+    def refusal(self, hosted: HostedReplica, *, grows: bool) -> Refusal | None:
+        """Why this leader cannot take a write now; None if it can."""
+        if not grows and not hosted.out_of_space:
+            return None
+        if self._peers.short_nodes and not quorum_has_room(hosted.replica.membership, partial(self._has_room, hosted)):
+            return Refusal(reason=Refusal.DISK_FULL)
+        if self._space.short or self._flusher.short_of_space or hosted.out_of_space:
+            return hosted.not_serving() if self._successors(hosted) else Refusal(reason=Refusal.DISK_FULL)
+        if self._log.size > self._settings.log_bytes_max:
+            return Refusal(reason=Refusal.DISK_FULL, detail=LOG_TOO_LARGE)
+        return None
+
+    def _has_room(self, hosted: HostedReplica, replica: int) -> bool:
+        if replica == hosted.replica.replica:
+            return not self._space.short
+        return hosted.node_of(replica) not in self._peers.short_nodes
+
+    def _successors(self, hosted: HostedReplica) -> list[int]:
+        """Live replicas with room that could lead."""
+        replica = hosted.replica
+        since = self._clock.boottime() - self._settings.election_timeout_max
+        able = {
+            voter
+            for voter in replica.membership.replicas()
+            if voter != replica.replica
+            and self._has_room(hosted, voter)
+            and self._peers.last_heard(hosted.node_of(voter)) > since
+        }
+        if self._flusher.full and not quorum_has_room(replica.membership, able.__contains__):
+            return []  # this node cannot record its vote, so nobody would win; it can still serve reads
+        return [
+            heir for heir in replica.elections.heirs if heir in able and heir not in replica.sending.installing_peers
+        ]
+
+    def _hand_over(self) -> bool:
+        """Start hand-overs until a window of them is under way; whether any is."""
+        if len(self._peers.short_nodes) == len(self._peers.leads):
+            return False
+        led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
+        moving = sum(hosted.replica.handing_over for hosted in led)
+        for hosted in led:
+            replica = hosted.replica
+            if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
+                continue
+            least = replica.last_position - LAG_ENTRIES_MAX
+            if ready := [heir for heir in self._successors(hosted) if (replica.match_of(heir) or 0) >= least]:
+                self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])
+                moving += 1
+        return moving > 0

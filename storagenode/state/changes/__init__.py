@@ -1,0 +1,1 @@
+"""A partition's change rows: their readers, and what each of them reads."""

@@ -1,0 +1,275 @@
+"""The readers of a partition's change rows and their cursors. Only log entries change this applied state.
+
+A table without readers has no change rows. A reader starts after the entry that added it. Streams are readers too;
+their cursors advance as records expire.
+
+The child of a split inherits each cursor and backfill, but no change row. The cursor lies before the child's first
+entry, and stays there until the reader has finished the parent.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from trizone.dynamo.regions import readers_of
+from trizone.dynamo.table import Table
+from trizone.storagenode.state.changes import stream_ranges
+from trizone.storagenode.state.changes.stream_ranges import StreamRanges, load_ranges
+from trizone.storagenode.state.commands.indexes import ReadCommand, TouchCommand
+from trizone.storagenode.state.lineage import Lineage, load_lineage
+from trizone.storagenode.storage.store import Store, WriteBatch
+
+INDEX: Final = "index"
+REGION: Final = "region"
+STREAM: Final = "stream"
+ARCHIVE: Final = "archive"
+ARCHIVE_READER: Final = b"archive 0"
+
+_POSITION = struct.Struct("<Q")
+_FILL = struct.Struct("<BQ")
+_READER: Final = b"reader "
+_CUT: Final = b"cut off "
+_REGION_FILL: Final = 1 << 63
+_FILL_NAME: Final = b"fill "
+
+
+def index_reader(table: int) -> bytes:
+    """The name of the reader that feeds a global index, by the id of the index's table."""
+    return b"index %d" % table
+
+
+def region_reader(number: int) -> bytes:
+    """The name of a region's reader, by region number."""
+    return b"region %d" % number
+
+
+def region_fill(number: int) -> int:
+    """A region's backfill id. Indexes use their table id, which never collides with it."""
+    return _REGION_FILL | number
+
+
+def reader_names(table: Table | None) -> tuple[bytes, ...]:
+    """The readers of a table's changes, excluding its streams."""
+    if table is None:
+        return ()
+    indexes = tuple(index_reader(index.table) for index in table.global_indexes)
+    regions = tuple(region_reader(replica.number) for replica in readers_of(table))
+    return indexes + regions + ((ARCHIVE_READER,) if table.archived else ())
+
+
+def fill_ids(table: Table) -> tuple[int, ...]:
+    """The backfill ids of the table's global indexes and regions."""
+    indexes = tuple(index.table for index in table.global_indexes)
+    return indexes + tuple(region_fill(replica.number) for replica in readers_of(table))
+
+
+class Fill(NamedTuple):
+    """The backfill progress of a global index or a region."""
+
+    done: bool
+    position: int
+    """The position of the last TOUCH entry. After the final one, an index that has read up to here is complete."""
+    through: bytes = b""
+    """The last row key scanned. For a region, the full store key of the last item or tombstone."""
+
+
+class ChangeSpan(NamedTuple):
+    """The log positions of a partition's own changes.
+
+    They lie above `start`, where it was split from `parent`, and below `end`, where it was sealed at the time `end_ms`.
+    Each is 0 if there was no such split.
+    """
+
+    parent: int = 0
+    start: int = 0
+    end: int = 0
+    end_ms: int = 0
+
+    @classmethod
+    def of(cls, lineage: Lineage) -> ChangeSpan:
+        """The span of a partition with this lineage."""
+        birth, seal = lineage.birth, lineage.seal
+        span = cls() if birth is None else cls(birth.parent, birth.position)
+        return span if seal is None else span._replace(end=seal.position, end_ms=seal.wall_ms)
+
+
+class Reader(NamedTuple):
+    """One reader of a partition. It needs no change row up to `position`.
+
+    `id` is the index's table id, the region's number or the stream's label. Only the first two have a `fill`.
+    """
+
+    kind: str
+    id: str
+    position: int
+    fill: Fill | None = None
+
+    @property
+    def name(self) -> bytes:
+        """The reader's name in log entries and stores."""
+        return f"{self.kind} {self.id}".encode()
+
+
+@dataclass(frozen=True)
+class ChangeReaders:
+    """The state of all readers of a partition.
+
+    `positions`: each reader's cursor; it needs no change row up to there. `fills`: backfills by index table id or
+    `region_fill`. `streams`: by label, including ended ones that are still readable. `cut_off`: the numbers of regions
+    that fell too far behind, for which nothing is retained.
+    """
+
+    positions: Mapping[bytes, int] = field(default_factory=dict)
+    fills: Mapping[int, Fill] = field(default_factory=dict)
+    streams: StreamRanges = field(default_factory=dict)
+    cut_off: frozenset[int] = frozenset()
+    span: ChangeSpan = field(default_factory=ChangeSpan)
+    follows: bool = field(init=False, compare=False)
+    """Whether new writes need change rows."""
+
+    def __post_init__(self) -> None:
+        streamed = any(not stream.end for stream in self.streams.values())
+        object.__setattr__(self, "follows", bool(self.positions) or streamed)
+
+    def __bool__(self) -> bool:
+        return bool(self.positions or self.streams)
+
+    @property
+    def all(self) -> list[Reader]:
+        """Every reader, including the streams."""
+        readers = [Reader(STREAM, label, known.trimmed) for label, known in self.streams.items()]
+        for name, position in self.positions.items():
+            kind, _, id_ = name.decode().partition(" ")
+            readers.append(Reader(kind, id_, position, self._fill_of(kind, id_)))
+        return readers
+
+    def _fill_of(self, kind: str, id_: str) -> Fill | None:
+        if kind == INDEX:
+            return self.fills[int(id_)]
+        return self.fills[region_fill(int(id_))] if kind == REGION else None
+
+    @property
+    def needs_items(self) -> bool:
+        """Whether a backfill step is unconfirmed. It names only keys, so a sealed partition must keep its items."""
+        return any(each.fill is not None and each.position < each.fill.position for each in self.all)
+
+    @property
+    def drained(self) -> bool:
+        """Whether the partition is sealed and no reader needs it any more.
+
+        A region that was cut off counts until it leaves the table, because only this partition knows of the gap.
+        """
+        return bool(self.span.end) and not self.cut_off and (not self or self.passed >= self.span.end)
+
+    @property
+    def passed(self) -> int:
+        """Change rows up to here have been read by all."""
+        kept = (stream.trimmed for stream in self.streams.values())
+        return min((*self.positions.values(), *kept), default=0)
+
+    def with_schema(self, table: Table, position: int, batch: WriteBatch, *, first: bool) -> ChangeReaders:
+        """The readers after the schema entry at `position`: new ones start there, and unlisted ones are removed.
+
+        `first`: this is the partition's first schema.
+        """
+        cut_off = self.cut_off & {replica.number for replica in readers_of(table)}
+        gone = {region_reader(number) for number in cut_off}
+        names = [name for name in reader_names(table) if name not in gone]
+        positions = {name: self.positions.get(name, position) for name in names}
+        gone_fills = {region_fill(number) for number in cut_off}
+        wanted = [fill for fill in fill_ids(table) if fill not in gone_fills]
+        # An index created with its table needs no backfill.
+        fills = {fill: self.fills.get(fill, Fill(first, position)) for fill in wanted}
+        for name in positions.keys() ^ self.positions.keys():
+            batch.meta[_READER + name] = _POSITION.pack(positions[name]) if name in positions else None
+        for fill in fills.keys() ^ self.fills.keys():
+            batch.meta[_fill_name(fill)] = _encode_fill(fills[fill]) if fill in fills else None
+        for number in self.cut_off - cut_off:
+            batch.meta[_CUT + b"%d" % number] = None
+        current = "" if table.stream is None or self.span.end else table.stream.label
+        streams = stream_ranges.with_current(self.streams, current, position, batch)
+        return ChangeReaders(positions, fills, streams, cut_off, self.span)
+
+    def sealed(self, lineage: Lineage, batch: WriteBatch) -> ChangeReaders:
+        """After the partition was sealed: its streams end there."""
+        span = ChangeSpan.of(lineage)
+        return replace(self, span=span, streams=stream_ranges.with_current(self.streams, "", span.end, batch))
+
+    def without_region(self, number: int, batch: WriteBatch) -> ChangeReaders:
+        """After a region was cut off."""
+        name, fill = region_reader(number), region_fill(number)
+        if name not in self.positions:
+            return self
+        batch.meta[_READER + name] = None
+        batch.meta[_fill_name(fill)] = None
+        batch.meta[_CUT + b"%d" % number] = b""
+        return ChangeReaders(
+            {reader: position for reader, position in self.positions.items() if reader != name},
+            {other: state for other, state in self.fills.items() if other != fill},
+            self.streams,
+            self.cut_off | {number},
+            self.span,
+        )
+
+    def read(self, command: ReadCommand, batch: WriteBatch) -> ChangeReaders:
+        """The state with advanced cursors. Removed readers are ignored."""
+        positions = dict(self.positions)
+        for name, position in command.positions.items():
+            if name in positions and position > positions[name]:
+                positions[name] = position
+                batch.meta[_READER + name] = _POSITION.pack(position)
+        streams = stream_ranges.trimmed(self.streams, command.positions, batch)
+        return replace(self, positions=positions, streams=streams)
+
+    def touched(self, command: TouchCommand, position: int, batch: WriteBatch) -> ChangeReaders:
+        """The state after the backfill entry at `position`."""
+        if command.index not in self.fills:
+            return self
+        fill = Fill(command.done, position, command.through)
+        batch.meta[_fill_name(command.index)] = _encode_fill(fill)
+        return replace(self, fills={**self.fills, command.index: fill})
+
+
+def load_readers(store: Store, table: Table | None) -> ChangeReaders:
+    """The applied state's readers; `table` is the schema."""
+    streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
+    if table is None or not (reader_names(table) or streams or any(span)):
+        return NO_READERS
+    numbers = [replica.number for replica in readers_of(table)]
+    cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
+    gone = {region_reader(number) for number in cut_off}
+    gone_fills = {region_fill(number) for number in cut_off}
+    positions = {
+        name: _POSITION.unpack(_present(store.meta(_READER + name)))[0]
+        for name in reader_names(table)
+        if name not in gone
+    }
+    fills = {
+        fill: _decode_fill(_present(store.meta(_fill_name(fill)))) for fill in fill_ids(table) if fill not in gone_fills
+    }
+    return ChangeReaders(positions, fills, streams, cut_off, span)
+
+
+NO_READERS: Final = ChangeReaders(MappingProxyType({}), MappingProxyType({}), MappingProxyType({}))
+
+
+def _fill_name(index: int) -> bytes:
+    return _FILL_NAME + b"%d" % index
+
+
+def _encode_fill(fill: Fill) -> bytes:
+    return _FILL.pack(fill.done, fill.position) + fill.through
+
+
+def _decode_fill(value: bytes) -> Fill:
+    done, position = _FILL.unpack_from(value)
+    return Fill(bool(done), position, value[_FILL.size :])
+
+
+def _present(value: bytes | None) -> bytes:
+    assert value is not None, "a reader's row is written with the schema that names it"
+    return value

@@ -1,0 +1,244 @@
+"""Reads for outbound replication: ordered changes, a region's progress, and the checksums and rows of a range.
+
+All are pure functions of the applied state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from hashlib import blake2b
+from itertools import islice
+from typing import Final, NamedTuple
+
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo import codec
+from trizone.dynamo.change import Change, Touch, decode_change
+from trizone.dynamo.codec import stamp_milliseconds
+from trizone.dynamo.keys import next_key, prefix_end
+from trizone.dynamo.regions import OWN, region_of
+from trizone.dynamo.table import Table
+from trizone.storagenode.state.changes.readers import ChangeReaders, region_fill, region_reader
+from trizone.storagenode.state.changes.slices import ChangeSlice
+from trizone.storagenode.state.commands.indexes import encode_touch
+from trizone.storagenode.state.commands.regions import Tombstone
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import Store
+
+SLICE_ITEMS: Final = 128
+SLICE_BYTES: Final = 512 << 10
+"""Item and byte limits of a slice. The changes of one position are never split."""
+FILL_ITEMS: Final = 128
+FILL_BYTES: Final = 512 << 10
+"""Limits of one backfill entry for a region. A larger item gets its own entry."""
+DIGEST_ITEMS: Final = 512
+LOOK_ROWS: Final = 1_000
+"""Maximum change rows scanned to measure a region's backlog."""
+TOMBSTONE_ROWS: Final = 1_000
+"""Tombstones scanned per slice: a few milliseconds."""
+TOMBSTONES_GONE: Final = 256
+"""Maximum tombstones deleted by one entry."""
+_MODULUS: Final = 1 << 128
+
+Row = storage_pb2.RegionalRow
+
+
+class Slice(NamedTuple):
+    """Ordered changes for a region. With earlier slices, they cover everything up to `next`."""
+
+    rows: list[Row]
+    next: int
+    more: bool
+
+
+def rows_for(store: Store, table: Table, number: int, changes: ChangeSlice) -> Slice:
+    """A slice's local changes and backfilled items for the region with this number. Raises CorruptItem."""
+    found: list[Row] = []
+    size = last = 0
+    for position, change in changes.rows:
+        if size >= SLICE_BYTES and position != last:
+            return Slice(found, last, True)
+        if isinstance(change, Change):
+            rows = [_wire_row(table, change.key, change.after, position)] if _is_own(change.after) else []
+        else:
+            rows = list(_touched(store, table, number, change, position))
+        found += rows
+        size += sum(len(row.body) for row in rows)
+        last = position
+    return Slice(found, changes.through, changes.more)
+
+
+def _is_own(stored: bytes) -> bool:
+    return codec.header_of(stored).origin == OWN
+
+
+def _touched(store: Store, table: Table, number: int, touch: Touch, position: int) -> Iterator[Row]:
+    """The current state of a backfill entry's items, whichever region wrote them."""
+    if touch.index_table != region_fill(number):
+        return
+    for key in touch.keys:
+        stored = store.get(key) or store.row(layout.tombstone_key(key))
+        if stored is not None:
+            yield _wire_row(table, key, stored, position)
+
+
+def _wire_row(table: Table, key: bytes, stored: bytes, position: int) -> Row:
+    codec.verify(key, stored)
+    header = codec.header_of(stored)
+    return Row(
+        key=key,
+        body=codec.body_of(stored),
+        deleted=bool(header.flags & codec.TOMBSTONE),
+        size=header.size,
+        stamp=header.stamp,
+        region=region_of(table, header.origin),
+        position=position,
+    )
+
+
+def next_fill(store: Store, number: int, through: bytes) -> bytes:
+    """A region's next backfill entry after `through`: items first, then tombstones."""
+    keys: list[bytes] = []
+    size, last, done = 0, through, True
+    start = through + b"\0" if through else layout.ITEM
+    with closing(store.rows(start, layout.prefix_end(layout.TOMBSTONE))) as rows:
+        for key, value in rows:
+            if keys and (len(keys) >= FILL_ITEMS or size + len(value) > FILL_BYTES):
+                done = False
+                break
+            keys.append(key[1:])
+            size += len(value)
+            last = key
+    return encode_touch(region_fill(number), keys, last, done=done)
+
+
+def is_filled(readers: ChangeReaders, number: int, taken: int) -> bool:
+    """Whether the backfill is complete for a region that has acknowledged this position."""
+    fill = readers.fills.get(region_fill(number))
+    return fill is not None and fill.done and taken >= fill.position
+
+
+def state_of(store: Store, readers: ChangeReaders, number: int, taken: int = 0) -> storage_pb2.RegionReply:
+    """The progress of a region that has acknowledged this position. Raises CorruptItem."""
+    applied, cursor = store.applied(), max(taken, readers.positions.get(region_reader(number), 0))
+    reply = storage_pb2.RegionReply(
+        cursor=cursor,
+        applied=applied.position,
+        filled=is_filled(readers, number, cursor),
+        cut_off=number in readers.cut_off,
+        tombstones=_has_tombstones(store),
+    )
+    if region_reader(number) not in readers.positions:
+        return reply
+    settled = applied.stamp
+    highest = 0
+    with closing(store.rows(layout.change_key(cursor + 1), layout.prefix_end(layout.CHANGE))) as rows:
+        for _, value in islice(rows, LOOK_ROWS):
+            change = decode_change(value)
+            if isinstance(change, Touch):
+                reply.waiting += change.index_table == region_fill(number)
+                continue
+            header = codec.header_of(change.after)
+            if header.origin == OWN:
+                if not reply.waiting_since_ms:
+                    reply.waiting_since_ms = stamp_milliseconds(header.stamp)
+                    settled = header.stamp - 1
+                reply.waiting += 1
+            highest = max(highest, header.stamp)
+        if next(rows, None) is not None:
+            reply.waiting = max(reply.waiting, applied.position - cursor)
+            settled = min(settled, highest)
+    # A child does not know the parent's backlog, and a sealed parent does not know its children's.
+    speaks_for_range = readers.positions[region_reader(number)] >= readers.span.start and not readers.span.end
+    reply.settled = settled if reply.filled and speaks_for_range else 0
+    return reply
+
+
+def _has_tombstones(store: Store) -> bool:
+    with closing(store.rows(layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE))) as rows:
+        return next(rows, None) is not None
+
+
+def oldest_change_ms(store: Store, after: int) -> int:
+    """When the first change above a position was made, or taken, milliseconds since the epoch; 0: there is none. Raises
+    CorruptItem."""
+    with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
+        for _, value in rows:
+            change = decode_change(value)
+            if isinstance(change, Change):
+                return stamp_milliseconds(change.clock)
+    return 0
+
+
+def old_tombstones(
+    store: Store, through: bytes, stamp: int, numbers: frozenset[int] | None
+) -> tuple[list[Tombstone], bytes]:
+    """Scan the tombstones after a store key for those up to a stamp.
+
+    Also returns the key to resume after, which is empty at the end. `numbers` restricts the originating regions; None
+    allows all.
+    """
+    found: list[Tombstone] = []
+    start, looked, last = through + b"\0" if through else layout.TOMBSTONE, 0, b""
+    with closing(store.rows(start, layout.prefix_end(layout.TOMBSTONE))) as rows:
+        for key, stored in rows:
+            if looked >= TOMBSTONE_ROWS or len(found) >= TOMBSTONES_GONE:
+                return found, last
+            header = codec.header_of(stored)
+            if header.stamp <= stamp and (numbers is None or header.origin in numbers):
+                found.append(Tombstone(key[1:], header.stamp))
+            looked, last = looked + 1, key
+    return found, b""
+
+
+# --- comparing ---
+
+
+def digest_of(store: Store, table: Table, request: storage_pb2.Digest) -> storage_pb2.DigestReply:
+    """The sum of the hashes of the next items of a range. Raises CorruptItem."""
+    total = items = 0
+    after = b""
+    start = next_key(request.after) if request.after else request.low
+    with closing(store.scan(start, _end(request.high))) as rows:
+        for key, stored in rows:
+            if items >= DIGEST_ITEMS:
+                break
+            codec.verify(key, stored)
+            total += _hash_of(table, key, stored)
+            items, after = items + 1, key
+        else:
+            after = b""
+    return storage_pb2.DigestReply(sum=(total % _MODULUS).to_bytes(16, "big"), items=items, after=after)
+
+
+def _hash_of(table: Table, key: bytes, stored: bytes) -> int:
+    """Hash the parts of an item that are equal in all regions: its key, last write's version and attributes."""
+    header = codec.header_of(stored)
+    region = region_of(table, header.origin).encode()
+    digest = blake2b(len(key).to_bytes(2, "big") + key + header.stamp.to_bytes(8, "big"), digest_size=16)
+    digest.update(len(region).to_bytes(2, "big") + region)
+    digest.update(codec.body_of(stored))
+    return int.from_bytes(digest.digest(), "big")
+
+
+def range_of(store: Store, table: Table, request: storage_pb2.ReadRange, now_ms: int) -> storage_pb2.RangeReply:
+    """The next items, or tombstones, of a range. Raises CorruptItem."""
+    prefix = layout.TOMBSTONE if request.tombstones else layout.ITEM
+    start = next_key(request.after) if request.after else request.low
+    end = _end(request.high)
+    reply = storage_pb2.RangeReply(read_ms=now_ms)
+    size = 0
+    high = prefix + end if end else layout.prefix_end(prefix)
+    with closing(store.rows(prefix + start, high)) as rows:
+        for key, stored in rows:
+            if len(reply.rows) >= SLICE_ITEMS or size >= SLICE_BYTES:
+                reply.after = reply.rows[-1].key
+                break
+            reply.rows.append(_wire_row(table, key[1:], stored, 0))
+            size += len(stored)
+    return reply
+
+
+def _end(high: bytes) -> bytes:
+    """The first row key beyond all those whose hash is at most `high`; empty: there is none."""
+    return b"" if high == b"\xff" * len(high) else prefix_end(high)

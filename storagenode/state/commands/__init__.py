@@ -1,0 +1,1 @@
+"""The commands in a partition's log, and their encodings."""

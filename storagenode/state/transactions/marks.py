@@ -1,0 +1,137 @@
+"""Marks: exclusive locks of transactions on items, present or missing, from prepare to commit or cancel.
+
+A mark holds the item's pending write. Marks are replicated state: every replica keeps them in its store and, as there
+are few, in memory. The leader also sees the changes made by entries in flight.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from typing import TypeAlias
+
+import msgspec
+
+from trizone.storagenode.state.commands.transactions import OnCommit, PrepareCommand
+from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
+
+_ROW = struct.Struct("<16s16sQBII")
+
+
+class Mark(msgspec.Struct, frozen=True, array_like=True):
+    """The lock that one transaction attempt holds on an item.
+
+    `transaction` is the key of the row in the ledger, `stamp` the partition's clock at the prepare; the rest as in
+    `transaction_commands.MarkedItem`. PREPARES entries store the fields in this order.
+    """
+
+    transaction: bytes
+    attempt: bytes
+    stamp: int
+    on_commit: OnCommit
+    old_size: int
+    size: int
+    body: bytes
+
+
+Changes: TypeAlias = dict[bytes, Mark | None]
+"""Row key → its new mark, or None to remove the mark."""
+
+
+def marks_of(command: PrepareCommand) -> dict[bytes, Mark]:
+    """The marks that a PREPARE sets, by row key."""
+    transaction, attempt, stamp = command.transaction, command.attempt, command.stamp
+    return {
+        item.key: Mark(transaction, attempt, stamp, item.on_commit, item.old_size, item.size, item.body)
+        for item in command.items
+    }
+
+
+def encode_mark(mark: Mark) -> bytes:
+    """The value of a mark's row in the store."""
+    head = _ROW.pack(mark.transaction, mark.attempt, mark.stamp, mark.on_commit, mark.old_size, mark.size)
+    return layout.checked(head + mark.body)
+
+
+def decode_mark(value: bytes) -> Mark:
+    """Decode the row's value. Raises StoreBroken if it is damaged."""
+    data = layout.unchecked(value)
+    try:
+        transaction, attempt, stamp, on_commit, old_size, size = _ROW.unpack_from(data)
+        return Mark(transaction, attempt, stamp, OnCommit(on_commit), old_size, size, data[_ROW.size :])
+    except (struct.error, ValueError) as error:
+        raise StoreBroken("a mark has another form") from error
+
+
+class Marks:
+    """A partition's applied marks, overlaid on the leader with those in flight."""
+
+    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
+        """Load the applied ones. Raises StoreBroken."""
+        self.applied: dict[bytes, Mark] = {}
+        self._in_flight: InFlight[bytes, Mark | None] = in_flight.new_map()
+        low, high = layout.PENDING, layout.prefix_end(layout.PENDING)
+        with closing(store.rows(low, high)) as found:
+            for key, value in found:
+                self.applied[key[len(layout.PENDING) :]] = decode_mark(value)
+
+    def __bool__(self) -> bool:
+        """Whether there may be any, in flight or applied."""
+        return bool(self.applied or self._in_flight)
+
+    def current(self, key: bytes) -> tuple[Mark | None, int]:
+        """The item's mark after all entries in flight, and the position of the last such entry (0: none)."""
+        pending = self._in_flight.get(key)
+        if pending is not None:
+            return pending[1], pending[0]
+        return self.applied.get(key), 0
+
+    def may_hold(self, key: bytes, attempt: bytes) -> bool:
+        """Whether the attempt has a mark on the item, or could have one if entries in flight were lost."""
+        mark = self.applied.get(key)
+        return key in self._in_flight or (mark is not None and mark.attempt == attempt)
+
+    def change(self, key: bytes, mark: Mark | None, position: int) -> None:
+        """The entry proposed at `position` sets this mark, or takes away the one that is there."""
+        self._in_flight.put(key, position, mark)
+
+    def apply(self, changes: Changes) -> None:
+        """Record changes that the store now holds."""
+        for key, mark in changes.items():
+            if mark is None:
+                self.applied.pop(key, None)
+            else:
+                self.applied[key] = mark
+
+
+class MarkUpdates:
+    """Accumulates the changes to marks while a batch of entries is applied."""
+
+    def __init__(self, marks: Marks, batch: WriteBatch) -> None:
+        self.changes: Changes = {}
+        self._before = marks.applied
+        self._rows = batch.rows
+
+    def prepare(self, marks: Mapping[bytes, Mark]) -> None:
+        """Set these marks."""
+        self.changes.update(marks)
+
+    def finish(self, attempts: Mapping[bytes, bytes]) -> Iterator[tuple[bytes, Mark]]:
+        """Remove the marks that these attempts hold on these row keys, and return each with its key."""
+        for key, attempt in attempts.items():
+            mark = self.changes[key] if key in self.changes else self._before.get(key)
+            assert mark is not None, "an entry ends a mark that is not there"
+            assert mark.attempt == attempt, "an entry ends another attempt's mark"
+            self.changes[key] = None
+            yield key, mark
+
+    def write(self) -> None:
+        """Add the changes to the batch. A mark that began and ended within it needs no row."""
+        for key, mark in self.changes.items():
+            if mark is not None:
+                self._rows[layout.pending_key(key)] = encode_mark(mark)
+            elif key in self._before:
+                self._rows[layout.pending_key(key)] = None

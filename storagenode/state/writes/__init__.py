@@ -1,0 +1,1 @@
+"""Evaluates writes on the leader, once each."""

@@ -1,0 +1,104 @@
+"""Marker files that record how the node last stopped, and so whether its stores can be trusted.
+
+`boot` holds the id of the boot in which the node last ran. `clean` means that everything was synced after the last
+write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
+follows this order:
+
+1. `last_stop`: unless the result is `trusted`, discard every environment first.
+2. `forget_clean`, then open the log, which truncates a torn last batch. A process killed here leaves the old boot id,
+   so the next run repeats the step.
+3. `mark_running`: from here on, environments may hold unsynced data.
+4. Serve.
+5. Sync every environment, and call `mark_clean` only if all succeeded.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import Final
+
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.files import read_file, replace_file
+from trizone.storagenode.storage.store import Stores
+
+_BOOT: Final = "boot"
+_MOUNT: Final = "mount"
+"""Beside `boot`: a volume that was detached has lost its page cache, although the machine kept running."""
+_CLEAN: Final = "clean"
+_STARTS: Final = "starts"
+STEADY_SECONDS: Final = 5.0
+"""A run that lasts this long counts as a successful start."""
+UNSTEADY_MAX: Final = 3
+"""After this many failed starts in a row, the stores are no longer trusted."""
+
+
+class LastStop(Enum):
+    """How the node stopped the last time."""
+
+    NEVER_RAN = "never ran"
+    CLEAN = "clean"
+    PROCESS_CRASHED = "process crashed"
+    MACHINE_CRASHED = "machine crashed"
+    KEEPS_CRASHING = "process crashed again and again"
+
+    @property
+    def trusted(self) -> bool:
+        """Whether the environments are intact and safe to open."""
+        return self in (LastStop.CLEAN, LastStop.PROCESS_CRASHED)
+
+
+def last_stop(disk: Disk, directory: str) -> LastStop:
+    """Read the marks; changes nothing."""
+    if disk.exists(f"{directory}/{_CLEAN}"):
+        return LastStop.CLEAN
+    boot_id = read_file(disk, f"{directory}/{_BOOT}")
+    if boot_id is None:
+        return LastStop.NEVER_RAN
+    if boot_id != disk.boot_id().encode():
+        return LastStop.MACHINE_CRASHED
+    if read_file(disk, f"{directory}/{_MOUNT}") not in (None, disk.mount_id(directory).encode()):
+        return LastStop.MACHINE_CRASHED
+    return LastStop.PROCESS_CRASHED if _unsteady(disk, directory) < UNSTEADY_MAX else LastStop.KEEPS_CRASHING
+
+
+def count_start(disk: Disk, directory: str, stop: LastStop) -> None:
+    """Count this start as failed until `mark_steady`. Call before opening stores, with the result of `last_stop`."""
+    before = _unsteady(disk, directory) if stop is LastStop.PROCESS_CRASHED else 0
+    replace_file(disk, directory, _STARTS, b"%d" % (before + 1))
+
+
+def mark_steady(disk: Disk, directory: str) -> None:
+    """This run lasted `STEADY_SECONDS`, or only lacked disk space. Needs no space itself."""
+    if disk.exists(f"{directory}/{_STARTS}"):
+        disk.remove(f"{directory}/{_STARTS}")
+
+
+def _unsteady(disk: Disk, directory: str) -> int:
+    content = read_file(disk, f"{directory}/{_STARTS}") or b""
+    return int(content) if content.isdigit() else 0
+
+
+def discard_untrusted(stop: LastStop, stores: Stores) -> None:
+    """Throw away what may be damaged."""
+    if not stop.trusted:
+        for partition, replica in stores.existing():
+            stores.discard(partition, replica)
+
+
+def mark_running(disk: Disk, directory: str) -> None:
+    """Before the first write to an environment: this boot's id is durable, and the clean mark durably gone."""
+    replace_file(disk, directory, _MOUNT, disk.mount_id(directory).encode())
+    replace_file(disk, directory, _BOOT, disk.boot_id().encode())
+    forget_clean(disk, directory)
+
+
+def forget_clean(disk: Disk, directory: str) -> None:
+    """Before the first write to the log: the clean mark is durably gone."""
+    if disk.exists(f"{directory}/{_CLEAN}"):
+        disk.remove(f"{directory}/{_CLEAN}")
+        disk.sync_directory(directory)
+
+
+def mark_clean(disk: Disk, directory: str) -> None:
+    """After the last write, when every environment was synced."""
+    replace_file(disk, directory, _CLEAN, b"")

@@ -1,0 +1,117 @@
+"""The arguments of the commands."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import re
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+
+from trizone.client.target import Endpoint, add_target, local_directory, parse_endpoint
+from trizone.local.arguments import Parser
+
+CLOCKS_DIFFER_S = 60
+
+
+def add_backup_commands(actions: argparse._SubParsersAction[Parser]) -> None:
+    """Add them to `trizone cluster`."""
+    backup = actions.add_parser("backup", help="back up all tables, users and policies to the archive")
+    choice = backup.add_mutually_exclusive_group()
+    choice.add_argument("name", nargs="?", type=_name, help="of the backup (the date and time)")
+    choice.add_argument("--list", action="store_true", help="show what the archive can restore")
+    choice.add_argument("--delete", type=_full_name, metavar="NAME", help="delete a backup; CLUSTER/NAME for another's")
+    restore = actions.add_parser("restore", help="fill a new cluster from the archive")
+    restore.add_argument("name", nargs="?", type=_full_name, help="a backup's NAME or CLUSTER/NAME (the latest state)")
+    restore.add_argument("--time", type=_time, help="restore the tables as of this time, such as 2026-12-25T14:30:00Z")
+    keys = restore.add_mutually_exclusive_group()
+    keys.add_argument("--key-file", type=Path, metavar="FILE", help="the key file of the cluster that was backed up")
+    keys.add_argument("--without-keys", action="store_true", help="restore users without their access keys")
+    for parser in (backup, restore):
+        add_target(parser, config="a router's settings")
+        parser.set_defaults(run=lambda arguments: asyncio.run(_run(arguments)))
+
+
+def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add `trizone archive`."""
+    archive = commands.add_parser("archive", help="check the archive of backups and recovery windows")
+    actions = archive.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
+    verify = actions.add_parser("verify", help="show what can be restored, and each missing or damaged object")
+    verify.add_argument("--read-data", action="store_true", help="read every object and check its checksums")
+    verify.add_argument("--archive", metavar="URL", help="check all of this archive or folder, without a cluster")
+    verify.add_argument(
+        "--set", type=_setting, metavar="NAME=VALUE", action="append", default=[], help="a setting, such as s3_endpoint"
+    )
+    verify.add_argument("--json", action="store_true", help="for programs")
+    add_target(verify, config="the settings of any of its processes", endpoint=True, url_type=_endpoint)
+    verify.set_defaults(run=_verify)
+
+
+def _verify(arguments: argparse.Namespace) -> int:
+    from trizone.cli.cluster_backups.verify_command import verify_archive
+
+    return verify_archive(arguments)
+
+
+def _endpoint(text: str) -> Endpoint:
+    try:
+        return parse_endpoint(text)
+    except argparse.ArgumentTypeError as error:
+        raise argparse.ArgumentTypeError(f"{error}; name a folder or a bucket with --archive") from None
+
+
+def _setting(text: str) -> tuple[str, str]:
+    name, equals, value = text.partition("=")
+    if not equals:
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAME=VALUE")
+    return name, value
+
+
+def _time(text: str) -> int:
+    """Milliseconds, from seconds since the epoch or ISO 8601. Without a zone it is UTC, as the commands print it."""
+    try:
+        if re.fullmatch(r"[0-9]{9,}(\.[0-9]+)?", text):
+            seconds = float(text)
+        else:
+            moment = datetime.fromisoformat(text.removesuffix(" UTC"))
+            seconds = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    except (ValueError, OverflowError):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 2026-12-25T14:30:00Z") from None
+    if not 0 < seconds <= time.time() + CLOCKS_DIFFER_S:
+        raise argparse.ArgumentTypeError(f"{text!r} is in the future or before 1970; without a zone, a time is UTC")
+    return int(round(seconds * 1000, 2))
+
+
+def _full_name(text: str) -> str:
+    root, slash, name = text.rpartition("/")
+    if slash and not root:
+        raise argparse.ArgumentTypeError("another cluster's backup is named CLUSTER/NAME")
+    return root + slash + _name(name)
+
+
+def _name(text: str) -> str:
+    if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{2,199}", text):
+        raise argparse.ArgumentTypeError("a name is a letter or digit, then 2 to 199 of a-z A-Z 0-9 _ . -")
+    return text
+
+
+async def _run(arguments: argparse.Namespace) -> int:
+    from trizone.cli.cluster_backups import backup, restore
+    from trizone.cli.cluster_backups.copies import open_archive
+    from trizone.client.admin_calls import connect_admin
+    from trizone.client.users import settings_of
+
+    settings = settings_of(local_directory(arguments), arguments.config)
+    with open_archive(settings) as store:
+        async with connect_admin(settings) as admin:
+            if arguments.action == "restore":
+                keys = restore.Keys(arguments.key_file, arguments.without_keys)
+                await restore.restore_cluster(admin, store, settings, arguments.name, keys, arguments.time)
+            elif arguments.list:
+                await backup.show_backups(store)
+            elif arguments.delete:
+                await backup.delete_backup(admin, store, arguments.delete)
+            else:
+                await backup.back_up_cluster(admin, store, arguments.name)
+    return 0

@@ -1,0 +1,151 @@
+"""The commands' access to the archive and its copies of catalogs. Everything here raises CommandError."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from trizone.client.admin_calls import AdminConnection
+from trizone.cluster.archive.catalog_copy import (
+    CATALOGS,
+    LATEST,
+    CatalogCopy,
+    has_folder,
+    latest_keys,
+    latest_roots,
+    read_catalog,
+    read_latest,
+)
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS
+from trizone.cluster.archive.records import OWN, ROOTS
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.archive import ArchiveClient
+from trizone.cluster.features import Feature
+from trizone.cluster.objects.storage import ConfiguredStorage, archive_folder
+from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.settings import Settings
+from trizone.errors import CommandError
+
+POLL_S = 0.2
+
+
+class CatalogFile(NamedTuple):
+    """A cluster backup, or a history's latest state. `copy` is None if it cannot be read."""
+
+    key: str
+    name: str
+    root: str
+    copy: CatalogCopy | None
+
+    @property
+    def is_latest(self) -> bool:
+        """Whether auto-admin keeps it current."""
+        return self.name.startswith(LATEST)
+
+    @property
+    def full_name(self) -> str:
+        """A name that no other cluster's backup has."""
+        return self.name if self.is_latest or not self.root else f"{self.root}/{self.name}"
+
+    def readable(self) -> CatalogCopy:
+        """The copy."""
+        if self.copy is None:
+            raise CommandError(f"{ArchiveDamagedError(self.key)}; see trizone cluster backup --list.", code=1)
+        return self.copy
+
+
+@contextlib.contextmanager
+def open_archive(settings: Settings) -> Iterator[ObjectStore]:
+    """The archive. Its errors in the block become CommandErrors."""
+    try:
+        store = ConfiguredStorage(settings).archive
+        if store is None:
+            raise CommandError("These settings name no archive; see docs/running/backups.md.")
+        if (folder := archive_folder(settings.archive)) and os.path.isfile(folder):
+            raise CommandError(f"The archive {settings.archive} cannot be used: it is a file, not a folder.", code=1)
+        yield store
+    except ObjectStoreError as error:
+        raise CommandError(f"The archive {settings.archive} cannot be used: {error}.", code=1) from None
+
+
+async def checked_client(admin: AdminConnection, store: ObjectStore) -> ArchiveClient:
+    """A client of the archiver, once it is known to use the same archive as this command."""
+    if not (await admin.topology()).enabled(Feature.ARCHIVE):
+        raise CommandError("Backups need the new version on every process: finish the upgrade first.", code=1)
+    client = ArchiveClient(admin.client, admin.cluster_id)
+    if problem := await client.probe(store, "the command line", SystemRandom()):
+        raise CommandError(f"{problem}.", code=1)
+    return client
+
+
+def own_root(topology: Topology) -> str:
+    """The cluster's history; "" before it has used the archive."""
+    return root.name if (root := ROOTS.get(topology.records, OWN)) else ""
+
+
+async def cluster_backups(store: ObjectStore, name: str = "") -> list[CatalogFile]:
+    """All cluster backups, or those of every cluster with this name. Those that cannot be read may be stray files."""
+    entries = []
+    for key in sorted([each.key async for each in store.list(CATALOGS)]):
+        root, _, found = key.removeprefix(CATALOGS).rpartition("/")
+        if CLUSTER_BACKUP.fullmatch(found) and not found.startswith(LATEST) and name in ("", found):
+            try:
+                copy = await read_catalog(store, key)
+            except ArchiveDamagedError:
+                entries.append(CatalogFile(key, found, root, None))
+            else:
+                entries += [CatalogFile(key, found, copy.root, copy)] if root in ("", copy.root) else []
+    return entries
+
+
+async def latest_states(store: ObjectStore, *, search: bool = False) -> list[CatalogFile]:
+    """`search` also finds the histories that have lost their file in catalogs/. It lists the whole archive."""
+    roots = set(await latest_roots(store))
+    if search:
+        roots |= {each.key.split("/")[1] async for each in store.list(CLUSTERS) if each.key.count("/") > 1}
+    entries = [await latest_state(store, root) for root in sorted(roots)]
+    return [each for each in entries if each.copy is not None or await has_folder(store, each.root)]
+
+
+async def latest_state(store: ObjectStore, root: str) -> CatalogFile:
+    """That of one history."""
+    copy = None
+    with contextlib.suppress(ArchiveDamagedError):
+        copy = await read_latest(store, root)
+    return CatalogFile(latest_keys(root)[0], LATEST + root, root, copy)
+
+
+async def find_entry(store: ObjectStore, name: str, own: str) -> CatalogFile:
+    """By NAME or CLUSTER/NAME. A plain name means the backup of the history `own`, or else the only one."""
+    root, _, short = name.rpartition("/")
+    if short.startswith(LATEST):
+        entry = await latest_state(store, short.removeprefix(LATEST))
+        found = [entry] if entry.copy is not None or await has_folder(store, entry.root) else []
+    else:
+        found = [each for each in await cluster_backups(store, short) if root in ("", each.root)]
+    found = [each for each in found if each.root == own] or found
+    if not found:
+        raise CommandError(f"The archive has no backup {name}; see trizone cluster backup --list.", code=1)
+    if len({each.copy.time if each.copy else each.root for each in found}) > 1:  # a fork has copies of its parent's
+        choices = ", ".join(each.full_name for each in found)
+        raise CommandError(f"Several clusters have a backup {name}; name one of {choices}.", code=1)
+    return found[0] if len(found) == 1 else await _with_folder(store, found)
+
+
+async def _with_folder(store: ObjectStore, equal: list[CatalogFile]) -> CatalogFile:
+    return next(iter([each for each in equal if await has_folder(store, each.root)]), equal[0])
+
+
+def shown_time(seconds: float) -> str:
+    """A time for people."""
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
+
+
+def exact_time(milliseconds: int) -> str:
+    """A time of the archive, as --time takes it."""
+    return f"{shown_time(milliseconds // 1000).removesuffix(' UTC')}.{milliseconds % 1000:03d} UTC"

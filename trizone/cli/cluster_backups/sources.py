@@ -1,0 +1,135 @@
+"""Chooses the moment at which a cluster restore brings back each table. Everything raises the store's errors."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final, NamedTuple
+
+from trizone.cli.cluster_backups.copies import exact_time
+from trizone.cluster.archive.catalog_copy import CatalogCopy
+from trizone.cluster.archive.check import MISSING, TableCheck
+from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
+from trizone.cluster.archive.manifest import FOREVER, Period
+from trizone.cluster.archive.names import OBJECT, backup_name
+from trizone.cluster.archive.records import ArchivedPeriod, Backup
+from trizone.cluster.objects.store import ObjectStore
+from trizone.dynamo.table import Table
+from trizone.local.terminal import counted
+
+NOTHING: Final = "the archive has no intact backup or recovery window of it"
+
+
+class Choice(NamedTuple):
+    """Without a `source`, `problem` says why. With one, it names the damage that rules out a later moment."""
+
+    source: ArchivedPeriod | None
+    problem: str = ""
+
+
+async def backups_of(store: ObjectStore, copy: CatalogCopy) -> dict[str, Backup]:
+    """The copy's backups that are not deleted. A latest state also gets those that were finished after it."""
+    backups = dict(copy.backups)
+    tables = {(backup.source.root, backup.source.table) for backup in backups.values() if backup.source}
+    live = {(copy.root, table.id) for table in copy.tables if not copy.table_backups}
+    stored = {
+        key: backup_name(key, backup.source.period.last) for key, backup in backups.items() if backup.source is not None
+    }
+    deleted: set[str] = set()
+    for root, table in sorted(tables | live):
+        folder = TableFolder(store, root, table)
+        deleted |= {each.name for each in await folder.retirements()}
+        for name in set(await folder.backup_names()) - set(stored.values()) if (root, table) in live else ():
+            with contextlib.suppress(ArchiveDamagedError):
+                found = await folder.backup(name)
+                backups[found.id] = found.backup
+    return {key: backup for key, backup in backups.items() if stored.get(key) not in deleted}
+
+
+async def backup_choice(store: ObjectStore, backup: Backup) -> Choice:
+    """A backup, if its objects exist. An unfinished system backup may go back to its last intact time."""
+    assert backup.source is not None
+    check = TableCheck(TableFolder(store, backup.source.root, backup.source.table), read_data=False)
+    with contextlib.suppress(NotArchivedError):
+        if await check.is_restorable(backup.source):
+            return Choice(backup.source)
+    if not backup.available and (intact := await check.last_intact_before(_moment(backup.source))):
+        return Choice(intact, _cause(check))
+    return Choice(None, _cause(check) or NOTHING)
+
+
+async def newer_objects(store: ObjectStore, root: str, table: Table, time: int | None = None) -> str:
+    """A warning if the table's data goes on after its newest manifest. An upload in progress leaves the same trace."""
+    if not table.recovery_days:
+        return ""
+    folder = TableFolder(store, root, table.id)
+    stored = await names_in(store, folder.data, OBJECT)
+    newest, manifest, damaged = await folder.find_manifest()
+    count = sum(name > newest for name in stored)
+    if damaged or not count or not 0 < manifest.latest < (time or FOREVER):
+        return ""
+    return (
+        f"{table.name}: {folder.data} has {counted(count, 'object')} newer than the last manifest, so changes after "
+        f"{exact_time(manifest.latest)} may be lost. Either a manifest is missing, or the cluster was still writing"
+    )
+
+
+class TablePast:
+    """One table in a cluster's latest state. With a `time`, damage is no reason to take an earlier moment."""
+
+    def __init__(
+        self, store: ObjectStore, root: str, table: Table, backups: dict[str, Backup], time: int | None
+    ) -> None:
+        self._folder = TableFolder(store, root, table.id)
+        self._table = table
+        self._time = time
+        self._limit = FOREVER if time is None else time
+        sources = [each.source for each in backups.values() if each.source and each.table.table_id == table.table_id]
+        self._moments = list(map(_moment, sources))
+        self._backups = sorted((each for each in sources if each.period.last <= self._limit), key=_moment, reverse=True)
+
+    async def choose(self, *, read_data: bool) -> Choice:
+        """The last moment that the archive holds, or the last intact one."""
+        return await self.choose_with(TableCheck(self._folder, read_data=read_data))
+
+    async def choose_with(self, check: TableCheck) -> Choice:
+        """The same, without reading again what this check of the table's folder knows."""
+        found, periods = await check.periods(Period(0, self._limit), last_only=True)
+        manifest, has_recovery = found.manifest, bool(self._table.recovery_days)
+        held = [
+            min(each.until, manifest.latest, self._limit) for each in manifest.snapshots if each.first <= self._limit
+        ]
+        wanted = max([*held, *map(_moment, self._backups)], default=0)
+        source = await self._last_intact(check, periods[-1].last if periods else 0)
+        if has_recovery and not (found.name or found.damaged):
+            check.damage[self._folder.manifests] = MISSING
+        may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < self._limit
+        if source is None:
+            first = min([*self._moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
+            too_early = f"the archive holds it only from {exact_time(first)} on" if first > self._limit else ""
+            return Choice(None, _cause(check) or too_early or NOTHING)
+        if _moment(source) < wanted or may_hold_more:
+            intact = f"; its last intact time is {exact_time(_moment(source))}"
+            return Choice(source, _cause(check)) if self._time is None else Choice(None, _cause(check) + intact)
+        if has_recovery and _moment(source) < self._limit < manifest.latest:
+            return Choice(None, "its recovery window begins after that time; restore one of its backups")
+        return Choice(source)
+
+    async def _last_intact(self, check: TableCheck, in_window: int) -> ArchivedPeriod | None:
+        for source in self._backups:
+            if _moment(source) >= in_window:
+                folder = TableFolder(self._folder.store, source.root, source.table)
+                own = check if folder.data == self._folder.data else check.of(folder)
+                with contextlib.suppress(NotArchivedError):
+                    if await own.is_restorable(source):
+                        return source
+                check.damage |= own.damage
+        return ArchivedPeriod.at(self._folder.root, self._folder.table, in_window) if in_window else None
+
+
+def _moment(source: ArchivedPeriod) -> int:
+    return source.period.last
+
+
+def _cause(check: TableCheck) -> str:
+    return ", ".join(f"{key} is {what}" for key, what in list(check.damage.items())[:3])

@@ -1,0 +1,119 @@
+"""`trizone fault add`, `list` and `clear`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
+from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, FaultError
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser, number_between
+from trizone.local.terminal import counted, print_table, printable
+
+if TYPE_CHECKING:
+    from trizone.faults import Faults
+
+DEFAULT_SECONDS = 600.0
+
+
+def _key_attribute(text: str) -> tuple[str, str]:
+    name, _, value = text.partition("=")
+    if not name or not value:
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAME=VALUE")
+    return name, value
+
+
+_OPTIONS: dict[str, dict[str, Any]] = {
+    "table": {"metavar": "NAME", "help": "the table"},
+    "index": {"metavar": "NAME", "help": "the global secondary index"},
+    "operation": {"metavar": "NAME", "help": "only this operation, such as PutItem (default: all on items)"},
+    "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
+    "reason": {"help": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded"},
+    "items": {"metavar": "N", "type": int, "help": "how many members of each batch (default: half)"},
+    "delay": {"metavar": "SECONDS", "type": float, "help": "how long each reply is held"},
+    "lag": {"metavar": "SECONDS", "type": float, "help": "how long each write stays hidden"},
+    "node": {"metavar": "NAME", "help": "the storage node, such as us-east-1a-1"},
+    "zone": {"metavar": "NAME", "help": "the zone, such as us-east-1a"},
+    "direction": {"choices": ("both", "in", "out"), "help": "which messages stop (default: both)"},
+    "next": {"metavar": "N", "type": int, "help": "end after this many requests"},
+}
+
+
+def add_fault_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add the commands to the command line."""
+    fault = commands.add_parser("fault", help="inject faults into a running cluster")
+    actions = fault.add_subparsers(required=True, metavar="ACTION")
+    kinds = actions.add_parser("add", help="set a fault").add_subparsers(dest="kind", required=True, metavar="FAULT")
+    for name, kind in KINDS.items():
+        add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
+        for option in (*kind.required, *kind.optional):
+            if option == "seconds":
+                end = add.add_mutually_exclusive_group()
+                end.add_argument("--seconds", type=float, default=DEFAULT_SECONDS, help="end after this time (600)")
+                end.add_argument("--forever", dest="seconds", action="store_const", const=None, help="no time limit")
+            else:
+                add.add_argument(f"--{option}", required=option in kind.required, **_OPTIONS[option])
+        add_target(add, endpoint=True)
+        add.set_defaults(run=partial(_run, _add))
+
+    list_ = actions.add_parser("list", help="show the active faults")
+    list_.add_argument("--json", action="store_true", help="print JSON")
+    add_target(list_, endpoint=True)
+    list_.set_defaults(run=partial(_run, _list))
+
+    clear = actions.add_parser("clear", help="end one fault or all")
+    clear.add_argument("id", nargs="?", type=number_between(1, 10**17), metavar="ID", help="only this fault")
+    add_target(clear)
+    clear.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
+    clear.set_defaults(run=partial(_run, _clear))
+
+
+def _run(action: Callable[[Faults, argparse.Namespace], None], arguments: argparse.Namespace) -> int:
+    from trizone.client.status import router_endpoints
+    from trizone.faults import Faults
+
+    target = locate(arguments)
+    try:
+        action(Faults(str(target if isinstance(target, Endpoint) else router_endpoints(target)[0])), arguments)
+    except FaultError as error:
+        raise CommandError(str(error), code=1) from None
+    return 0
+
+
+def _add(faults: Faults, arguments: argparse.Namespace) -> None:
+    kind = KINDS[arguments.kind]
+    options = {name: getattr(arguments, name) for name in (*kind.required, *kind.optional)}
+    if pairs := options.get("key"):
+        options["key"] = dict(pairs)
+        if len(options["key"]) < len(pairs):
+            raise CommandError("--key names an attribute twice; add one fault for each key.")
+    status = faults.status(faults.add(arguments.kind, **options).id)
+    print(f"Fault {status.id} is {'set' if status.active else 'done'}: {printable(str(status.fault))}")
+
+
+def _list(faults: Faults, arguments: argparse.Namespace) -> None:
+    found = faults.list()
+    if arguments.json:
+        print(msgspec.json.format(msgspec.json.encode(found)).decode())
+    elif not found:
+        print("No fault is set.")
+    else:
+        rows = [
+            (
+                each.id,
+                each.fault,
+                each.hits if each.fault.kind in REQUEST_KINDS else "-",
+                "-" if each.seconds_left is None else f"{each.seconds_left:.0f} s",
+            )
+            for each in found
+        ]
+        print_table(("id", "fault", "hits", "ends in"), rows)
+
+
+def _clear(faults: Faults, arguments: argparse.Namespace) -> None:
+    print(f"Cleared {counted(len(faults.clear(arguments.id)), 'fault')}.")

@@ -1,0 +1,78 @@
+"""Prints jobs: a table with progress bars for people, JSON for programs."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from trizone.cli.report import print_json
+from trizone.cluster.catalog.jobs import Job
+from trizone.local.terminal import GREEN, RED, YELLOW, Styled, print_table, progress_bar
+
+ENDED_SHOWN = 10
+WATCH_INTERVAL_S = 1.0
+_COLOURS = {"RUNNING": YELLOW, "COMPLETED": GREEN, "FAILED": RED}
+_CLEAR_SCREEN = "\x1b[H\x1b[J"
+
+RegionJobs = Mapping[str, Mapping[str, Job]]
+"""By region and id."""
+
+
+def show_jobs(regions: RegionJobs, *, as_json: bool, everything: bool) -> None:
+    """Print the running jobs and then those that ended last."""
+    for region, jobs in regions.items():
+        ordered = sorted(jobs.items(), key=lambda pair: (not pair[1].running, -pair[1].ended, pair[1].started))
+        if as_json:
+            print_json([job_summary(job_id, job) for job_id, job in ordered])
+            continue
+        if len(regions) > 1:
+            print(f"region {region}")
+        shown = ordered if everything else ordered[: sum(job.running for job in jobs.values()) + ENDED_SHOWN]
+        if shown:
+            print_table(("job", "kind", "subject", "state", "progress", "seconds", "note"), _rows(shown))
+        else:
+            print("no jobs")
+        if len(shown) < len(ordered):
+            print(f"\n--all shows {len(ordered) - len(shown)} more.")
+
+
+def watch_jobs(read: Callable[[], RegionJobs], *, as_json: bool, everything: bool) -> None:
+    """Return once no job runs. A terminal shows the progress, other output only the final state."""
+    live = sys.stdout.isatty() and not as_json
+    while True:
+        regions = read()
+        running = any(job.running for jobs in regions.values() for job in jobs.values())
+        if live:
+            print(_CLEAR_SCREEN, end="")
+        if live or not running:
+            show_jobs(regions, as_json=as_json, everything=everything)
+        if not running:
+            return
+        time.sleep(WATCH_INTERVAL_S)
+
+
+def job_summary(job_id: str, job: Job) -> dict[str, object]:
+    """A job as `trizone jobs --json` shows it."""
+    return {
+        "id": job_id,
+        "kind": job.kind,
+        "subject": job.subject,
+        "state": job.state,
+        "progress": round(job.fraction, 4),
+        "started": job.started,
+        "ended": None if job.running else job.ended,
+        "note": job.note,
+        "parts": {
+            name: {"done": part.done, "total": part.total, "finished": part.finished}
+            for name, part in job.parts.items()
+        },
+    }
+
+
+def _rows(jobs: Sequence[tuple[str, Job]]) -> Iterator[Sequence[object]]:
+    for job_id, job in jobs:
+        progress = progress_bar(job.fraction) if sys.stdout.isatty() else f"{int(job.fraction * 100)}%"
+        seconds = max(0, round((time.time() if job.running else job.ended) - job.started))
+        state = Styled(job.state.lower(), _COLOURS.get(job.state, ""))
+        yield job_id, job.kind, job.subject, state, progress, seconds, job.note

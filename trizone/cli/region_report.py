@@ -1,0 +1,75 @@
+"""Prints the replication progress of global tables, as a table or as JSON."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+from google.protobuf.json_format import MessageToDict
+
+from trizone.local.terminal import RED, Styled, print_table, printable
+
+FIGURES = ("state", "lag", "pending", "sent", "conflicts resolved", "last error")
+
+
+def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) -> int:
+    """Print each region's replicator status. Returns 1 if one is None, which means no response."""
+    missing = int(any(reply is None for reply in found.values()))
+    if as_json:
+        json.dump(_rows(found), sys.stdout, indent=2)
+        sys.stdout.write("\n")
+        return missing
+    tables = defaultdict(list)
+    for region, reply in found.items():
+        if reply is None:
+            print(f"the replicator of {region} does not answer")
+            continue
+        for peer in reply.peers:
+            if not peer.reachable:
+                print(printable(f"{region} cannot reach {peer.region}: {peer.last_error}"))
+        for link in reply.links:
+            tables[link.table].append((region, link))
+    if tables and details:
+        links = (each for name in sorted(tables) for each in tables[name])
+        rows = ((link.table, source, link.region, *_figures([link])) for source, link in links)
+        print_table(("table", "from", "to", *FIGURES), rows)
+    elif tables:
+        print_table(("table", "regions", *FIGURES), (_table_row(name, tables[name]) for name in sorted(tables)))
+    elif not missing:
+        print("no global tables yet")
+    return missing
+
+
+def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
+    regions = sorted({region for source, link in links for region in (source, link.region)})
+    return name, ",".join(regions), *_figures([link for _, link in links])
+
+
+def _figures(links: Sequence[Any]) -> Sequence[object]:
+    """The worst state, the longest lag, the sums and the newest error of some links."""
+    unsettled = ",".join(sorted({link.state for link in links} - {"ACTIVE"}))
+    return (
+        Styled("parked", RED) if any(link.parked for link in links) else unsettled or "ACTIVE",
+        f"{max(link.lag_seconds for link in links):.1f} s",
+        sum(link.pending for link in links),
+        sum(link.sent for link in links),
+        sum(link.conflicts for link in links),
+        max(links, key=lambda link: (bool(link.last_error), link.last_error_ms)).last_error,
+    )
+
+
+def _rows(found: dict[str, Any]) -> list[dict[str, Any]]:
+    rows = []
+    for region, reply in found.items():
+        if reply is None:
+            rows.append({"region": region, "answers": False})
+            continue
+        shown = MessageToDict(reply, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
+        for link in shown["links"]:
+            for count in ("pending", "sent", "conflicts", "last_error_ms"):
+                link[count] = int(link[count])
+        rows.append({"region": region, "answers": True, "links": shown["links"], "peers": shown["peers"]})
+    return rows

@@ -1,0 +1,177 @@
+"""Prints a cluster's status, tables and nodes: aligned columns for people, JSON for programs."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
+from trizone.cluster.catalog.splits import INTERNAL_NAME
+from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
+
+if TYPE_CHECKING:
+    from trizone.client.nodes import NodeStatus
+
+COLOURS = {
+    **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
+    **dict.fromkeys(("rebuilding", "draining", "candidate", "learner"), YELLOW),
+}
+WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
+HASH_DIGITS = 8
+
+
+def show(status: Status, *, as_json: bool, details: bool = False) -> None:
+    """Print one line for each process and each table or, with `details`, each partition."""
+    if as_json:
+        content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
+        content |= {"archive": status.archive} if status.archive else {}
+        print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
+        return
+    print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
+    print_table(("process", "role", "state", "zone", "pid", "address", "metrics"), _processes(status))
+    print()
+    if details:
+        members = ((m.name, _state(m.role), m.epoch, m.position, m.applied) for m in status.auto_admins)
+        print_table(("auto-admin", "role", "epoch", "position", "applied"), members)
+        print()
+    if not status.partitions:
+        print("no tables yet" if status.has_catalog else "The tables are unknown: no process has sent the catalog.")
+    elif details:
+        columns = ("table", "partition", "from hash", "epoch", "leader", "state", "replicas (position/applied)")
+        every = (*status.partitions, *status.sealed_partitions)
+        print_table(columns, (_partition(partition, status) for partition in every))
+        print()
+        print_table(
+            ("partition", "range", "items", "bytes", "reads/s", "writes/s", "parent", "children"), map(_contents, every)
+        )
+    else:
+        print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
+        print("\n--details shows every partition and replica, --table NAME those of one table.")
+    _show_hot(status)
+    _show_archive(status)
+
+
+def _show_archive(status: Status) -> None:
+    if (archive := status.archive) is not None:
+        lag = f", follows {counted(archive.tables, 'table')}, {archive.lag_seconds} s behind" if archive.tables else ""
+        print(f"\narchive {printable(archive.location) or 'not set'}: {archive.size_bytes / 1e6:,.1f} MB{lag}")
+        if archive.forked_from:
+            print(printable(f"  history {archive.history}, forked from {archive.forked_from}"))
+        for problem in archive.problems:
+            print(f"  {printable(problem)}")
+
+
+def _show_hot(status: Status) -> None:
+    hot = [partition for partition in status.partitions if partition.unsplittable]
+    for each in hot:
+        print(f"Partition {each.partition} of {each.table} is hot and does not split: {each.unsplittable}.")
+    if hot:
+        print("trizone table hot NAME shows a table's hottest keys.")
+
+
+def _contents(each: PartitionStatus) -> Sequence[object]:
+    """A plus marks a bound inside an item collection."""
+    low, high = (
+        hash_[:HASH_DIGITS] + ("+" if len(key or "") > len(hash_) else "")
+        for hash_, key in zip(each.range, each.keys, strict=True)
+    )
+    children = "splitting" if each.splitting else ", ".join(map(str, each.children))
+    load = each.read_units, each.write_units
+    return each.partition, f"{low}..{high}", each.items, each.size_bytes, *load, each.parent, children
+
+
+def print_json(content: object) -> None:
+    """Print indented JSON."""
+    print(msgspec.json.format(msgspec.json.encode(content)).decode())
+
+
+def _state(state: str, remark: str = "") -> Styled:
+    return Styled(state + remark, COLOURS.get(state, RED))
+
+
+def _processes(status: Status) -> Iterator[Sequence[object]]:
+    roles = {member.name: member.role for member in status.auto_admins}
+    for process in status.processes:
+        if not process.pid:
+            state = "down"
+        elif process.address in status.silent:
+            state = "silent"
+        else:
+            state = roles[process.name] if process.role == "autoadmin" else "up"
+        yield process.name, process.role, _state(state), process.zone, process.pid, process.address, process.metrics
+
+
+def _table_health(status: Status) -> Iterator[Sequence[object]]:
+    """One row for each table, with the partitions of its global indexes counted in. Sealed ones affect the state."""
+    tables = defaultdict(list)
+    for partition in (*status.partitions, *status.sealed_partitions):
+        tables[partition.base_table].append(partition)
+    for name, partitions in tables.items():
+        worst = min((health_of(partition, status) for partition in partitions), key=WORST_FIRST.index)
+        active = [partition for partition in partitions if not partition.children]
+        led = sum(partition.leader is not None for partition in active)
+        yield name or INTERNAL_NAME, _state(worst), len(active), led, _note(partitions, status)
+
+
+def _note(partitions: Sequence[PartitionStatus], status: Status) -> str:
+    """The nodes that an operator has to look at."""
+    lost = [status.survivors[each.partition] for each in partitions if each.partition in status.survivors]
+    survivors = Counter(node for nodes in lost for node in nodes)
+    missing = {replica.node for each in partitions for replica in each.replicas if replica.position is None}
+    notes = []
+    if survivors:
+        notes.append("survivors on " + ", ".join(f"{node} ({count})" for node, count in sorted(survivors.items())))
+    if () in lost:
+        notes.append(f"{lost.count(())} without a survivor")
+    if missing:
+        notes.append("missing on " + ", ".join(sorted(missing)))
+    return "; ".join(notes)
+
+
+def _partition(partition: PartitionStatus, status: Status) -> Sequence[object]:
+    return (
+        partition.table or INTERNAL_NAME,
+        f"{partition.partition} (sealed)" if partition.children else partition.partition,
+        partition.range[0][:HASH_DIGITS],
+        partition.epoch,
+        partition.leader or Styled("none", RED),
+        _state(health_of(partition, status)),
+        ", ".join(map(_replica, partition.replicas)),
+    )
+
+
+def _replica(replica: ReplicaStatus) -> str:
+    if replica.position is None:
+        return f"{replica.node} missing"
+    role = "" if replica.role in ("leader", "follower") else f" ({replica.role})"
+    return f"{replica.node} {replica.position}/{replica.applied}{role}"
+
+
+def show_tables(tables: Sequence[TableStatus], *, as_json: bool) -> None:
+    """Print one line for each table."""
+    if as_json:
+        print_json(tables)
+    elif not tables:
+        print("no tables yet")
+    else:
+        print_table(("table", "status", "key", "items", "bytes", "indexes"), map(_table, tables))
+
+
+def _table(table: TableStatus) -> Sequence[object]:
+    key = ", ".join(f"{name} ({kind})" for name, kind in table.key.items())
+    return table.name, table.status, key, table.items, table.size_bytes, ", ".join(table.indexes)
+
+
+def show_nodes(nodes: Sequence[NodeStatus]) -> None:
+    """Print one line for each storage node."""
+    print_table(("name", "zone", "state", "replicas", "leaders", "disk free", "id"), map(_node, nodes))
+
+
+def _node(node: NodeStatus) -> Sequence[object]:
+    state = _state(node.state, f" for {node.silent_seconds} s" if node.silent_seconds else "")
+    replicas = f"{node.replicas} ({node.leaving} leaving)" if node.leaving else node.replicas
+    free = None if node.disk_free is None else f"{node.disk_free >> 20} MiB"
+    return node.name, node.zone, state, replicas, node.leaders, free, node.id

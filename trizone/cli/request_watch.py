@@ -1,0 +1,85 @@
+"""Polls routers for their latest requests and prints them."""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NoReturn
+
+import msgspec
+
+from trizone.client import endpoint_client
+from trizone.client.status import router_endpoints
+from trizone.client.target import Endpoint
+from trizone.cluster.monitoring.request_feed import PATH, FeedPage, RequestRecord
+from trizone.errors import CommandError
+from trizone.local.terminal import counted, printable
+
+POLL_S = 0.2
+CURSORS_MAX = 64
+_LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
+
+
+class Watcher:
+    """Follows the routers behind one endpoint. The constructor starts their recording, or raises CommandError."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        self._endpoint = endpoint
+        self._cursors: dict[str, str] = {}
+        self._failing = False
+        self._fetch()
+
+    def poll(self) -> list[RequestRecord]:
+        """The requests since the last poll. Outages and lost records are reported on standard error."""
+        try:
+            page = self._fetch()
+        except CommandError as error:
+            if not self._failing:
+                print(f"{error} Still trying.", file=sys.stderr)
+            self._failing = True
+            return []
+        if self._failing or page.gap:
+            print(f"Watching {self._endpoint} again; the requests in between may be missing.", file=sys.stderr)
+        elif page.skipped:
+            print(f"{counted(page.skipped, 'request')} came too fast to be shown.", file=sys.stderr)
+        self._failing = False
+        return page.requests
+
+    def _fetch(self) -> FeedPage:
+        cursors = list(self._cursors.values())[-CURSORS_MAX:]
+        self._endpoint, body = endpoint_client.get(self._endpoint, PATH + ".".join(cursors))
+        try:
+            page = msgspec.json.decode(body, type=FeedPage)
+        except msgspec.DecodeError:
+            raise CommandError(f"The server at {self._endpoint} is not a Trizone router.", code=1) from None
+        self._cursors.pop(page.feed, None)  # the routers that answered last stay at the end
+        self._cursors[page.feed] = page.cursor
+        return page
+
+
+def watch(target: Path | Endpoint, *, table: str | None, errors: bool, as_json: bool) -> NoReturn:
+    """Print requests until interrupted. Raises CommandError if a router refuses the first poll."""
+    watchers = [
+        Watcher(endpoint) for endpoint in ([target] if isinstance(target, Endpoint) else router_endpoints(target))
+    ]
+    print("Watching requests; Ctrl-C stops.", file=sys.stderr)
+    if not as_json:
+        print(_LINE.format("time", "operation", "table", "status", "ms", "error"))
+    while True:
+        sys.stdout.flush()
+        time.sleep(POLL_S)
+        for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
+            names = [name.rpartition(":table/")[2] for name in record.table.split(",")]
+            if (record.error or not errors) and (table is None or table in names):
+                print(json.dumps(msgspec.structs.asdict(record)) if as_json else line_of(record))
+
+
+def line_of(record: RequestRecord) -> str:
+    """One line in local time, with the client's control characters escaped."""
+    moment = datetime.fromtimestamp(record.time, UTC).astimezone().time().isoformat("milliseconds")
+    error = f"{record.error}: {record.message}" if record.message else record.error
+    cells = (record.operation or "-", record.table or "-", str(record.status), f"{record.milliseconds:.1f}", error)
+    return _LINE.format(moment, *map(printable, cells)).rstrip()

@@ -1,0 +1,71 @@
+"""`trizone scenario run`, `list` and `show`."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+import signal
+from pathlib import Path
+
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser, number_between
+from trizone.local.terminal import print_table, printable
+from trizone.scenario.definition import read_scenario, shipped
+
+
+def add_scenario_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add the commands to the command line."""
+    scenario = commands.add_parser("scenario", help="run your program through a timeline of faults")
+    actions = scenario.add_subparsers(required=True, metavar="ACTION")
+
+    run = actions.add_parser("run", help="run a program against a new cluster, and check what it saw")
+    run.add_argument("file", metavar="FILE", help="a scenario (TOML), or the name of a shipped one")
+    run.add_argument("program", nargs="+", metavar="PROGRAM", help="after --: your program and its arguments")
+    run.add_argument("--report", type=Path, metavar="FILE", help="where the report goes (./NAME-report.html)")
+    run.add_argument("--port", type=number_between(0, 65_535), default=0, help="the endpoint's port (a free one)")
+    run.set_defaults(run=_run)
+
+    actions.add_parser("list", help="list the shipped scenarios").set_defaults(run=_list)
+
+    show = actions.add_parser("show", help="print a shipped scenario, to start your own from")
+    show.add_argument("name", choices=shipped())
+    show.set_defaults(run=_show)
+
+
+def _run(arguments: argparse.Namespace) -> int:
+    scenario = read_scenario(arguments.file)
+    path = arguments.report or Path(f"{scenario.name}-report.html")
+    writable = os.path.isdir(path.parent) and os.access(path if os.path.exists(path) else path.parent, os.W_OK)
+    if not writable or os.path.isdir(path) or os.path.realpath(path) == os.path.realpath(arguments.file):
+        raise CommandError(f"The report cannot be written to {path}; name another file with --report.")
+
+    from trizone.scenario.report import CHECK_COLUMNS, check_rows, html_report, totals
+    from trizone.scenario.runner import run_scenario
+    from trizone.scenario.verdicts import checks_of
+
+    logging.basicConfig(level=logging.CRITICAL)  # the cluster would log each fault among the program's output
+    for number in (signal.SIGTERM, signal.SIGHUP):  # stop the program too
+        signal.signal(number, signal.default_int_handler)
+    run = run_scenario(scenario, arguments.program, arguments.port)
+    checks = list(checks_of(run))
+    print_table(CHECK_COLUMNS, check_rows(checks))
+    try:
+        path.write_text(html_report(run, checks), encoding="utf-8", errors="replace")
+    except OSError as error:
+        raise CommandError(f"The report cannot be written to {path}: {error.strerror}.") from None
+    print(f"{totals(run)} The report is in {printable(str(path))}.")
+    return 0 if all(each.passed for each in checks) else 1
+
+
+def _list(_: argparse.Namespace) -> int:
+    scenarios = [read_scenario(str(path)) for path in shipped().values()]
+    print_table(
+        ("name", "seconds", "description"), [(each.name, f"{each.seconds:g}", each.description) for each in scenarios]
+    )
+    return 0
+
+
+def _show(arguments: argparse.Namespace) -> int:
+    print(shipped()[arguments.name].read_text(encoding="utf-8"), end="")
+    return 0

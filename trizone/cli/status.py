@@ -1,0 +1,105 @@
+"""`trizone status`, `trizone tables` and `trizone jobs`."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from trizone.client.target import Endpoint, add_target, locate
+from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser
+
+if TYPE_CHECKING:
+    from trizone.client.status_model import PartitionStatus, Status
+
+
+def add_status_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add these commands to the command line."""
+    status = commands.add_parser("status", help="show the health of a running cluster's processes and tables")
+    status.add_argument("--details", "-v", action="store_true", help="show every partition and replica")
+    status.add_argument("--table", metavar="NAME", help="show the partitions and replicas of this table")
+    status.set_defaults(run=_status)
+    tables = commands.add_parser("tables", help="list tables with their keys, sizes and indexes")
+    tables.set_defaults(run=_tables)
+    jobs = commands.add_parser("jobs", help="show the progress of long tasks, such as index backfills and splits")
+    jobs.add_argument("--all", action="store_true", help="show all ended jobs, not only the latest")
+    jobs.add_argument("--watch", "-w", action="store_true", help="follow the progress until no job runs")
+    jobs.set_defaults(run=_jobs)
+    for command in (status, tables, jobs):
+        command.add_argument("--json", action="store_true", help="for programs")
+        add_target(command, config="the settings of any of its processes", endpoint=True)
+
+
+def _read(arguments: argparse.Namespace) -> list[Status]:
+    """The status of the cluster, or of each running region in the data directory of `trizone up --regions`."""
+    from trizone.client.status import configured_status, endpoint_status, read_status
+    from trizone.local.data_directory import clusters_in
+
+    if arguments.config:
+        return [configured_status(arguments.config)]
+    target = locate(arguments)
+    if isinstance(target, Endpoint):
+        return [endpoint_status(target)]
+    if arguments.json:  # always of one cluster
+        return [read_status(target)]
+    clusters = clusters_in(target)
+    return [read_status(each.path) for each in [each for each in clusters if each.in_use()] or clusters]
+
+
+def _status(arguments: argparse.Namespace) -> int:
+    from trizone.cli.report import show
+
+    statuses = _read(arguments)
+    if arguments.table:
+        statuses = _of_table(statuses, arguments.table)
+    for number, status in enumerate(statuses):
+        if number:
+            print()
+        show(status, as_json=arguments.json, details=arguments.details or bool(arguments.table))
+    return 0
+
+
+def _of_table(statuses: list[Status], name: str) -> list[Status]:
+    def own(partitions: tuple[PartitionStatus, ...]) -> tuple[PartitionStatus, ...]:
+        return tuple(each for each in partitions if name in (each.table, each.base_table))
+
+    found = [
+        replace(status, partitions=partitions, sealed_partitions=own(status.sealed_partitions))
+        for status in statuses
+        if (partitions := own(status.partitions))
+    ]
+    if not found:
+        meant = closest(name, {table.name for status in statuses for table in status.tables})
+        raise CommandError(f"There is no table {name}.{suggestion(meant)}", code=1)
+    return found
+
+
+def _tables(arguments: argparse.Namespace) -> int:
+    from trizone.cli.report import show_tables
+
+    statuses = _read(arguments)
+    for status in statuses:
+        if not status.has_catalog:
+            raise CommandError("The tables are unknown: no process has sent the catalog.", code=1)
+        if len(statuses) > 1:
+            print(f"region {status.region}")
+        show_tables(status.tables, as_json=arguments.json)
+    return 0
+
+
+def _jobs(arguments: argparse.Namespace) -> int:
+    from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
+
+    def read() -> RegionJobs:
+        statuses = _read(arguments)
+        if not all(status.has_catalog for status in statuses):
+            raise CommandError("The jobs are unknown: no process has sent the catalog.", code=1)
+        return {status.region: status.jobs for status in statuses}
+
+    if arguments.watch:
+        watch_jobs(read, as_json=arguments.json, everything=arguments.all)
+    else:
+        show_jobs(read(), as_json=arguments.json, everything=arguments.all)
+    return 0

@@ -1,0 +1,72 @@
+"""The options of `trizone table export` and `trizone table import`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from trizone.client.target import add_target, locate
+from trizone.local.arguments import Parser
+
+
+def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
+    """Add both to `trizone table`."""
+    export = actions.add_parser("export", help="write a table's items, schema, tags and time to live to a folder")
+    export.add_argument("name", metavar="NAME", help="the table")
+    export.add_argument("folder", type=Path, metavar="FOLDER", help="it gets the layout of a DynamoDB export")
+    export.add_argument("--format", choices=("json", "ion"), default="json", help="of the data files (json)")
+    add_target(export, endpoint=True)
+    export.set_defaults(run=_export)
+
+    load = actions.add_parser("import", help="create a table from an export, or from CSV, JSON or Ion files")
+    load.add_argument("folder", type=Path, metavar="FOLDER", help="a folder or one file")
+    load.add_argument("--name", help="the table (the exported table's name, or the folder's)")
+    schema = load.add_mutually_exclusive_group()
+    schema.add_argument("--schema", type=Path, metavar="FILE", help="DescribeTable's output or CreateTable's input")
+    schema.add_argument("--key", type=_attribute, metavar="NAME[:TYPE]", help="or: the partition key")
+    load.add_argument("--sort-key", type=_attribute, metavar="NAME[:TYPE]", help="with --key; TYPE is S, N or B")
+    load.add_argument("--append", action="store_true", help="write to a table that has items; equal keys are replaced")
+    load.add_argument("--format", choices=("json", "ion", "csv"), help="of all files (by their extensions)")
+    load.add_argument("--delimiter", type=_delimiter, default="", help="of CSV: one character, or tab (detected)")
+    load.add_argument("--number", action="append", default=[], metavar="COLUMN", help="a CSV column of numbers")
+    load.add_argument("--encoding", type=_encoding, default="", help="of the files, such as cp1252 (UTF-8)")
+    add_target(load, endpoint=True)
+    load.set_defaults(run=_import)
+
+
+def _attribute(text: str) -> tuple[str, str]:
+    name, _, kind = text.rpartition(":")
+    return (name, kind.upper()) if name and kind.upper() in ("S", "N", "B") else (text, "")
+
+
+def _delimiter(text: str) -> str:
+    if text in ("tab", "\\t"):
+        return "\t"
+    if len(text) > 1 or text in ('"', "\r", "\n"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a delimiter, such as ; or tab")
+    return text
+
+
+def _encoding(text: str) -> str:
+    try:
+        "a".encode(text or "utf-8")
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an encoding, such as cp1252") from None
+    return text
+
+
+def _export(arguments: argparse.Namespace) -> int:
+    from trizone.cli.table_files.exporting import export_table
+    from trizone.client.api_client import connect
+
+    with connect(locate(arguments)) as client:
+        export_table(client, arguments.name, arguments.folder, "ION" if arguments.format == "ion" else "DYNAMODB_JSON")
+    return 0
+
+
+def _import(arguments: argparse.Namespace) -> int:
+    from trizone.cli.table_files.importing import import_table
+    from trizone.client.api_client import connect
+
+    with connect(locate(arguments)) as client:
+        return import_table(client, arguments)

@@ -1,0 +1,70 @@
+"""`trizone table export`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from trizone.cli.table_files.progress import clear_progress, show_progress
+from trizone.cli.table_files.schema import SCHEMA_FILE, describe_fully
+from trizone.client.api_client import ApiClient
+from trizone.cluster.objects.folder import FolderStore
+from trizone.cluster.objects.store import ObjectStoreError
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.errors import CommandError
+from trizone.formats.export_lines import ExportFormat
+from trizone.formats.manifests import Export, transfer_id
+from trizone.local.terminal import counted, printable
+from trizone.router.jobs.table_scan import RecordPage
+from trizone.router.transfers.export_writer import ExportState, ExportWriter
+
+
+class _ScanPage(msgspec.Struct, rename="pascal"):
+    items: list[msgspec.Raw]
+    last_evaluated_key: Any = None
+
+
+def export_table(client: ApiClient, name: str, folder: Path, export_format: ExportFormat) -> None:
+    """Add an export to the folder. Raises CommandError and ApiError."""
+    schema, clock, random = describe_fully(client, name), SystemClock(), SystemRandom()
+    table, now = schema["Table"], clock.wall()
+    export = Export(
+        arn=f"{table['TableArn']}/export/{transfer_id(now, random.bytes(4))}",
+        table_id=table["TableId"],
+        started=now,
+        time=now,
+        bucket=printable(os.path.basename(os.path.realpath(folder))),
+        format=export_format,
+    )
+    store = FolderStore(folder, create=True)
+
+    async def write() -> ExportState:
+        await store.put(export.key(SCHEMA_FILE), msgspec.json.format(msgspec.json.encode(schema)))
+        writer = ExportWriter(export, store, clock, random, save=lambda _: asyncio.sleep(0))
+        return await writer.write(lambda _: _scan(client, name, table["ItemCount"]), ExportState())
+
+    try:
+        state = asyncio.run(write())
+    except ObjectStoreError as error:
+        raise CommandError(f"The export cannot be written: {error}.", code=1) from None
+    finally:
+        clear_progress()
+    print(printable(f"Exported {counted(state.items, 'item')} of {table['TableName']} to {folder / export.key('')}"))
+
+
+async def _scan(client: ApiClient, name: str, expected: int) -> AsyncIterator[RecordPage]:
+    request, items = {"TableName": name, "ConsistentRead": True}, 0
+    while True:
+        page = msgspec.json.decode(await asyncio.to_thread(client.send, "Scan", request), type=_ScanPage)
+        items += len(page.items)
+        show_progress(items / max(1, expected), items)
+        yield RecordPage(list(map(bytes, page.items)), 0, b"", 0.0)
+        if not page.last_evaluated_key:
+            return
+        request["ExclusiveStartKey"] = page.last_evaluated_key

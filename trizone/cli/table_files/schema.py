@@ -1,0 +1,98 @@
+"""A table's schema, tags and time to live as a file: the merged responses of the calls that describe them."""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from trizone.client.api_client import ApiClient
+from trizone.cluster.runtime.text_files import decode_text
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import KeySchema, Table
+from trizone.errors import CommandError
+from trizone.router.shapes.model import targets
+from trizone.router.tables.index_definitions import index_of
+
+SCHEMA_FILE: Final = "table.json"
+_INDEXES: Final = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes")
+_COPIED: Final = (
+    *("TableName", "KeySchema", "AttributeDefinitions", *_INDEXES, "ProvisionedThroughput", "OnDemandThroughput"),
+    *("StreamSpecification", "TableClass", "Tags"),
+)
+
+
+class Schema(NamedTuple):
+    """A CreateTable request, and the attribute of the time to live."""
+
+    request: dict[str, Any]
+    ttl_attribute: str = ""
+
+    @property
+    def table(self) -> Table:
+        """As much of the table as the validation of an item needs."""
+        names = tuple(element["AttributeName"] for element in self.request["KeySchema"])
+        types = {each["AttributeName"]: each["AttributeType"] for each in self.request["AttributeDefinitions"]}
+        local, global_ = (tuple(map(index_of, self.request.get(member, ()))) for member in _INDEXES)
+        return Table(0, "", 0, types, KeySchema(names[:1], names[1:]), 0.0, local_indexes=local, global_indexes=global_)
+
+
+def describe_fully(client: ApiClient, name: str) -> dict[str, Any]:
+    """The content of a schema file. Raises ApiError."""
+    described = client.call("DescribeTable", TableName=name)
+    tags = client.call("ListTagsOfResource", ResourceArn=described["Table"]["TableArn"])
+    return described | tags | client.call("DescribeTimeToLive", TableName=name)
+
+
+def read_schema(path: Path) -> Schema:
+    """Raises CommandError and OSError."""
+    try:
+        return schema_of(json.loads(decode_text(path.read_bytes())))
+    except (ValueError, ApiError) as error:
+        raise CommandError(f"The schema {path} is not valid: {error}.") from None
+    except (LookupError, TypeError, AttributeError, RecursionError):
+        raise CommandError(f"{path} is neither the output of DescribeTable nor the input of CreateTable.") from None
+
+
+def schema_of(content: dict[str, Any]) -> Schema:
+    """The schema in a table's description or in a CreateTable request. Raises ApiError and ValueError."""
+    given = content | content.get("Table", content.get("TableDescription", {}))
+    given |= given.get("BillingModeSummary", {}) | given.get("TableClassSummary", {})
+    request = {member: given[member] for member in _COPIED if given.get(member)}
+    units = given.get("ProvisionedThroughput", {}).get("ReadCapacityUnits")
+    request["BillingMode"] = given.get("BillingMode", "PROVISIONED" if units else "PAY_PER_REQUEST")
+    for each in (request, *request.get("GlobalSecondaryIndexes", ())):
+        each.pop("WarmThroughput", None)
+        ceilings = {name: value for name, value in each.pop("OnDemandThroughput", {}).items() if value > 0}
+        if request["BillingMode"] == "PAY_PER_REQUEST":
+            each.pop("ProvisionedThroughput", None)
+            each.update({"OnDemandThroughput": ceilings} if ceilings else {})
+    # AWS adds tags such as aws:cloudformation:stack-id, which no client may set.
+    if tags := [tag for tag in request.pop("Tags", ()) if not tag["Key"].startswith("aws:")]:
+        request["Tags"] = tags
+    targets()[b"DynamoDB_20120810.CreateTable"].validate({"TableName": "any", **request})
+    ttl = given.get("TimeToLiveDescription", {})
+    schema = Schema(request, ttl["AttributeName"] if ttl.get("TimeToLiveStatus") in ("ENABLED", "ENABLING") else "")
+    table = schema.table
+    for keys in (table.keys, *(index.keys for index in table.local_indexes + table.global_indexes)):
+        if undefined := set(keys.attributes) - table.attribute_types.keys():
+            raise ValueError(f"AttributeDefinitions lacks the key {min(undefined)!r}")
+    return schema
+
+
+def schema_with_keys(types: dict[str, str]) -> Schema:
+    """An on-demand table with this partition key and, if there are two, this sort key."""
+    keys = [{"AttributeName": name, "KeyType": role} for name, role in zip(types, ("HASH", "RANGE"), strict=False)]
+    definitions = [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
+    return schema_of({"KeySchema": keys, "AttributeDefinitions": definitions})
+
+
+def create_table(client: ApiClient, name: str, schema: Schema) -> None:
+    """Create the table and wait for it. Raises ApiError."""
+    client.send("CreateTable", schema.request | {"TableName": name})
+    while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":
+        time.sleep(0.1)
+    if schema.ttl_attribute:
+        wanted = {"Enabled": True, "AttributeName": schema.ttl_attribute}
+        client.call("UpdateTimeToLive", TableName=name, TimeToLiveSpecification=wanted)

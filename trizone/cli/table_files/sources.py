@@ -1,0 +1,204 @@
+"""Decides which files of a folder are imported, and in which order."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from base64 import b64encode
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path, PurePosixPath
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.cli.table_files.progress import warn
+from trizone.cli.table_files.schema import SCHEMA_FILE
+from trizone.cluster.runtime.text_files import TextError, decode_text
+from trizone.errors import CommandError
+from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
+from trizone.formats.rows import Format
+from trizone.local.terminal import printable
+
+T = TypeVar("T")
+FORMATS: Final[dict[str, Format]] = {
+    "csv": "CSV",
+    "tsv": "CSV",
+    "json": "DYNAMODB_JSON",
+    "jsonl": "DYNAMODB_JSON",
+    "ndjson": "DYNAMODB_JSON",
+    "ion": "ION",
+}
+_EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
+
+
+@dataclass
+class Source:
+    """What to import. `damaged` counts the reasons why the table may differ from the exported one.
+
+    `counts` has the number of records that a manifest gives for each file.
+    """
+
+    name: str
+    schema: Path | None
+    files: list[tuple[Path, Format]] = field(default_factory=list)
+    incremental: bool = False
+    damaged: int = 0
+    counts: dict[Path, int] = field(default_factory=dict)
+
+    def doubt(self, text: str) -> None:
+        """Warn, and make the command end with 1."""
+        warn(text)
+        self.damaged += 1
+
+
+class _Summary(msgspec.Struct, rename="camel"):
+    """Its times are ISO 8601 in UTC, which sort as text."""
+
+    table_arn: str
+    output_format: Format
+    table_id: str = ""
+    export_time: str = ""
+    export_from_time: str = ""
+    export_to_time: str = ""
+    item_count: int | None = None
+
+    @property
+    def name(self) -> str:
+        return self.table_arn.rpartition("/")[2]
+
+
+def find_source(path: Path, name: str | None, forced: Format | None, schema: Path | None) -> Source:
+    """The exports in a folder if it has any, otherwise its data files. Raises CommandError and OSError."""
+    path.stat()
+    if path.name in (SUMMARY, FILES):
+        path = path.parent
+    if not path.is_dir():
+        if not path.is_file():
+            raise CommandError(f"{path} is not a regular file; save its content to one.")
+        if not (kind := forced or _format_of(path)):
+            raise CommandError(f"The format of {path} is unknown; save it as CSV, JSON or Ion, or add --format.")
+        return Source(path.name.partition(".")[0], schema, [(path, kind)])
+    files = _files_in(path)
+    summaries = {
+        file.parent: _read(file, msgspec.json.Decoder(_Summary).decode) for file in files if file.name == SUMMARY
+    }
+    for folder in sorted({file.parent for file in files if file.name in ("_started", FILES)} - summaries.keys()):
+        if not summaries:
+            raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
+        warn(f"{folder}: skipped, because the export is unfinished")
+    if summaries:
+        return _exports(path, summaries, name, schema)
+    source = Source(path.resolve().name, schema or _schema_in(path))
+    schemas = {each.resolve() for each in (schema, _schema_in(path)) if each}
+    _add_files(source, [file for file in files if file.resolve() not in schemas], forced)
+    if not source.files:
+        raise CommandError(f"The folder {path} has no export, and no CSV, JSON or Ion files.")
+    return source
+
+
+def _files_in(folder: Path) -> list[Path]:
+    """Without hidden files, Excel's lock files and the metadata in archives from macOS."""
+    files = []
+    for path in sorted(folder.iterdir()):
+        if not path.name.startswith((".", "~$", "__MACOSX")):
+            if path.is_file():
+                files.append(path)
+            elif path.is_dir() and not folder.resolve().is_relative_to(path.resolve()):
+                files += _files_in(path)
+    return files
+
+
+def _format_of(path: Path) -> Format | None:
+    name = path.name.lower().removesuffix(".gz").removesuffix(".zst").removesuffix(".zstd")
+    return FORMATS.get(name.rpartition(".")[2])
+
+
+def _add_files(source: Source, files: list[Path], forced: Format | None) -> None:
+    for file in files:
+        if kind := forced or _format_of(file):
+            source.files.append((file, kind))
+        else:
+            warn(f"{file}: skipped, because its format is unknown")
+
+
+def _schema_in(*folders: Path) -> Path | None:
+    for path in (folder / SCHEMA_FILE for folder in folders):
+        if path.is_file() and path.stat().st_size < 1 << 20 and b"KeySchema" in path.read_bytes().replace(b"\0", b""):
+            return path
+    return None
+
+
+def _exports(root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None) -> Source:
+    """The newest full export, and the incremental ones after it."""
+    summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
+    if len(tables := {each.table_arn: f"{folder} ({each.name})" for folder, each in summaries.items()}) > 1:
+        raise CommandError(
+            printable(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
+        )
+    base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
+    source, reached = Source(base.name, schema or _schema_in(base_folder, root)), base.export_time
+    for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
+        if source.schema is None and path.is_file():
+            warn(f"{path}: skipped, because it is broken: it has no KeySchema")
+    if reached:
+        _add_export(source, base_folder / FILES, base_folder / "data", base)
+        _add_unlisted(source, base_folder / "data")
+    else:
+        warn(f"{root}: there is no full export, so only the changed items are imported")
+    for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
+        if each.export_to_time > reached and each.table_id == base.table_id:
+            if "" < reached < each.export_from_time:
+                warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
+            elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
+                source.doubt(
+                    f"{folder}: it begins at {each.export_from_time}, before the export that ends at {reached}, so "
+                    "items may keep an outdated state; export again from that time"
+                )
+            _add_export(source, folder / FILES, folder.resolve().parent / "data", each)
+            source.incremental, reached = True, each.export_to_time
+    return source
+
+
+def _add_unlisted(source: Source, data: Path) -> None:
+    """Copies and leftovers of exports are skipped. The user's own files come first, so they replace no exported row."""
+    listed, source.files = source.files, []
+    starts = {file.name[:NAME_LETTERS] for file, _ in listed}
+    for file in sorted(set(_files_in(data)) - {file for file, _ in listed}):
+        if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):
+            warn(f"{file}: skipped, because the manifest does not list it")
+        else:
+            _add_files(source, [file], None)
+    for file, _ in source.files:
+        warn(f"{file}: not part of the export, so it only adds items that the export lacks")
+    source.files += listed
+
+
+def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -> None:
+    """Only the last part of a key counts, because people download exports without their prefix."""
+    entries, kind = _read(manifest, data_files), summary.output_format
+    listed = sum(entry.item_count for entry in entries)
+    if summary.item_count is not None and listed < summary.item_count:
+        raise CommandError(
+            printable(f"The export is incomplete: {manifest} lists {listed} of its {summary.item_count} items.")
+        )
+    for entry in entries:
+        path = data / PurePosixPath(entry.key).name
+        source.counts[path] = source.counts[path.with_suffix("")] = entry.item_count
+        if path.is_file():
+            with path.open("rb") as file:
+                digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
+            if b64encode(digest).decode() != entry.md5_checksum:
+                source.doubt(f"{path}: the checksum differs from the manifest's")
+            source.files.append((path, kind))
+        elif (unpacked := path.with_suffix("")).is_file():
+            source.files.append((unpacked, kind))
+        elif entry.item_count:
+            raise CommandError(printable(f"The export is incomplete: {path} is missing."))
+
+
+def _read(path: Path, decode: Callable[[bytes], T]) -> T:
+    try:
+        return decode(decode_text(path.read_bytes()).encode())
+    except (msgspec.DecodeError, TextError) as error:
+        raise CommandError(f"The manifest {path} is not valid: {error}.") from None

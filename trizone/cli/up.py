@@ -1,0 +1,219 @@
+"""The commands for a cluster on one machine: `trizone up`, `container`, `stop` and `logs`."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import socket
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from trizone.cli.throttling import MODES
+from trizone.client.target import DATA_DEFAULT, add_target, local_directory
+from trizone.cluster.runtime.image import is_image
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser, byte_size, number_between, region_name
+from trizone.local.ports import ALL_ADDRESSES, HOST
+
+NODES_PER_ZONE_MAX = 20
+ROUTERS_MAX = 64
+AUTH_MODES = ("off", "warn", "enforce")
+READY_SOCKET = "\0trizone-container-ready"
+"""Bound once the container's cluster is ready; deploy/healthcheck.py looks for it."""
+
+
+def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add the commands to the command line."""
+    up = commands.add_parser("up", help="start a cluster on this machine")
+    up.add_argument(
+        "--host", default=HOST, help=f"the endpoint's address; beyond loopback needs --auth enforce ({HOST})"
+    )
+    up.add_argument("--detach", "-d", action="store_true", help="return when it is ready and leave it running")
+    up.add_argument("--console", action="store_true", help="also serve the web console, on loopback")
+    add_console_port(up)
+    _add_options(up)
+    up.set_defaults(run=_up)
+
+    container = commands.add_parser("container", help="the container image's start command: up, on all addresses")
+    _add_options(container)
+    container.set_defaults(run=_container, host=ALL_ADDRESSES, detach=False, console=False, console_port=None)
+
+    stop = commands.add_parser("stop", help="stop a cluster that trizone up started, and wait for its end")
+    add_target(stop)
+    stop.set_defaults(run=_stop)
+
+    logs = commands.add_parser("logs", help="show the logs of a cluster that trizone up started")
+    logs.add_argument("names", nargs="*", metavar="PROCESS", help="a name or its beginning, such as router (all)")
+    logs.add_argument("--follow", "-f", action="store_true", help="show new lines until the cluster stops")
+    logs.add_argument(
+        "--lines", "-n", type=number_between(0, sys.maxsize), default=100, metavar="N", help="show the last N (100)"
+    )
+    add_target(logs)
+    logs.set_defaults(run=_logs)
+
+
+def _add_options(up: Parser) -> None:
+    up.add_argument(
+        "--port", type=number_between(0, 65_535), default=8000, help="of the endpoint; 0: a free one (8000)"
+    )
+    up.add_argument("--data", type=Path, metavar="DIR", help="where the cluster lives (./data)")
+    up.add_argument(
+        "--nodes-per-zone", type=number_between(1, NODES_PER_ZONE_MAX), metavar="N", help="may grow later (1)"
+    )
+    up.add_argument(
+        "--auto-admins", type=int, choices=(1, 3), metavar="N", help="members of auto-admin, 1 or 3; may grow later (1)"
+    )
+    up.add_argument(
+        "--routers", type=number_between(1, ROUTERS_MAX), default=1, metavar="N", help="that share the port (1)"
+    )
+    up.add_argument("--ephemeral", action="store_true", help="keep nothing; in memory where there is room")
+    up.add_argument("--region", type=region_name, help="of a new cluster (us-east-1)")
+    up.add_argument(
+        "--regions", type=_regions, metavar="A,B", help="a cluster for each, at this port and the next ones"
+    )
+    up.add_argument("--only", type=region_name, metavar="REGION", help="of --regions run this one by itself")
+    up.add_argument("--leaders", choices=("spread", "gathered"), help="over all nodes or on one (as suits the cores)")
+    up.add_argument(
+        "--replace-after",
+        type=number_between(3, 86_400),
+        default=300,
+        metavar="SECONDS",
+        help="a silent node is given up (300)",
+    )
+    up.add_argument("--partition-bytes", type=byte_size, metavar="SIZE", help="partitions split at this size (10GiB)")
+    up.add_argument("--throttling", choices=MODES, help="whether DynamoDB's throughput limits apply (off)")
+    up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
+    up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
+    up.add_argument("--key-file", type=Path, metavar="FILE", help="the key that seals secrets (in ~/.config/trizone)")
+    up.add_argument(
+        "--set",
+        type=_setting,
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="a setting of docs/running/configuration.md, for all processes that have it; may be repeated",
+    )
+    up.add_argument("--tls", action="store_true", help="mutual TLS between processes, HTTPS for clients; stays so")
+
+
+def _regions(text: str) -> tuple[str, ...]:
+    return tuple(region_name(name) for name in text.split(","))
+
+
+def _setting(text: str) -> tuple[str, str]:
+    name, separator, value = text.partition("=")
+    if not separator or not name.isidentifier():
+        raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=VALUE")
+    return name.lower(), value
+
+
+def _up(arguments: argparse.Namespace) -> int:
+    from trizone.launcher.background import detached
+
+    return detached(partial(_run, arguments)) if arguments.detach else _run(arguments, lambda: None)
+
+
+def _container(arguments: argparse.Namespace) -> int:
+    if not is_image():
+        raise CommandError(
+            "Only the container image serves all addresses without authentication; "
+            f"elsewhere give trizone up the options --host {ALL_ADDRESSES} --auth enforce."
+        )
+    _add_environment(arguments)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
+
+        def on_ready() -> None:
+            with contextlib.suppress(OSError):  # another container on the host's network has the name
+                ready.bind(READY_SOCKET)
+
+        return _run(arguments, on_ready)
+
+
+def _add_environment(arguments: argparse.Namespace) -> None:
+    """Take settings from TRIZONE_… variables, since some CI services cannot pass arguments to a container."""
+    from trizone.cluster.configuration import environment_values
+    from trizone.cluster.settings import SettingsError
+
+    try:
+        values = environment_values(os.environ)
+        if region := values.pop("region", None):
+            arguments.region = arguments.region or region_name(region)
+    except (SettingsError, argparse.ArgumentTypeError) as error:
+        raise CommandError(str(error)) from None
+    if values.get("auth") in AUTH_MODES:
+        auth = values.pop("auth")
+        arguments.auth = arguments.auth or auth
+    values.pop("metrics_listen", None)  # the image sets it for containers that run a single process
+    arguments.set = [*values.items(), *arguments.set]
+
+
+def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
+    from trizone.launcher.launcher import up
+    from trizone.launcher.options import UpOptions
+
+    if arguments.ephemeral and arguments.data is not None:
+        raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
+    if arguments.partition_bytes:
+        arguments.set = [*arguments.set, ("partition_bytes", str(arguments.partition_bytes))]
+    if arguments.throttling:
+        arguments.set = [*arguments.set, ("throttling", arguments.throttling)]
+    options = UpOptions(
+        data=arguments.data or DATA_DEFAULT,
+        port=arguments.port,
+        nodes_per_zone=arguments.nodes_per_zone,
+        auto_admins=arguments.auto_admins,
+        routers=arguments.routers,
+        region=arguments.region,
+        leaders=arguments.leaders,
+        replace_after=arguments.replace_after,
+        ephemeral=arguments.ephemeral,
+        auth=arguments.auth,
+        credentials=arguments.credentials,
+        key_file=arguments.key_file,
+        tls=arguments.tls,
+        settings=dict(arguments.set),
+        host=arguments.host,
+        detach=arguments.detach,
+        console=arguments.console or arguments.console_port is not None,
+        console_port=arguments.console_port,
+        container=arguments.command == "container",
+    )
+    if arguments.only and not arguments.regions:
+        raise CommandError("--only needs --regions.")
+    if arguments.regions:
+        if arguments.tls:
+            raise CommandError("--tls does not go with --regions.")
+        from trizone.launcher.regions import up_regions
+
+        return up_regions(options, arguments.regions, arguments.only, on_ready)
+    return up(options, on_ready)
+
+
+def _stop(arguments: argparse.Namespace) -> int:
+    from trizone.launcher.background import stop
+    from trizone.local.data_directory import clusters_in
+
+    data = local_directory(arguments).absolute()
+    print("Trizone has stopped." if stop(clusters_in(data)) else f"The cluster in {data} is not running.")
+    return 0
+
+
+def _logs(arguments: argparse.Namespace) -> int:
+    from trizone.launcher.logs import show_logs
+    from trizone.local.data_directory import clusters_in
+
+    show_logs(clusters_in(local_directory(arguments)), arguments.names, arguments.lines, follow=arguments.follow)
+    return 0
+
+
+def add_console_port(command: Parser) -> None:
+    """Add --console-port."""
+    command.add_argument(
+        "--console-port",
+        type=number_between(0, 65_535),
+        metavar="PORT",
+        help="0: a free one (the endpoint's port plus 100, if that is free)",
+    )

@@ -1,0 +1,282 @@
+"""`trizone user`: users of a running cluster, their access keys and policies."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from trizone.client.target import add_target, local_directory, target_options
+from trizone.cluster.runtime.text_files import TextError, decode_text
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser
+from trizone.local.terminal import command_line
+
+if TYPE_CHECKING:
+    from trizone.client.users import NewKey, UsersClient, Work
+    from trizone.dynamo.user import AccessKey, User
+
+SESSION_HOURS_MAX = 36
+
+
+def add_user_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add `trizone user …` to the command line."""
+    shared = argparse.ArgumentParser(add_help=False)
+    add_target(shared, config="a router's settings")
+    shared.add_argument("--key-file", type=Path, metavar="FILE", help="the key that seals secrets")
+    shared.add_argument("--json", action="store_true", help="for programs")
+
+    user = commands.add_parser("user", help="create, change and list users, their access keys and policies")
+    actions = user.add_subparsers(dest="action", required=True, metavar="ACTION")
+
+    def command(place: Any, name: str, run: Callable[[argparse.Namespace], int], text: str, *arguments: str) -> Any:
+        made = place.add_parser(name, help=text, parents=[shared])
+        for argument in arguments:
+            made.add_argument(argument, metavar=argument.upper())
+        made.set_defaults(run=run)
+        return made
+
+    create = command(actions, "create", _create, "make a user, with an access key that is shown once", "name")
+    create.add_argument("--admin", action="store_true", help="who may do everything")
+    create.add_argument("--no-key", action="store_true", help="without an access key")
+    command(actions, "list", _list, "show users, access keys and names of policies")
+    command(actions, "delete", _delete, "delete a user", "name")
+    session = command(actions, "session", _session, "make temporary credentials of a user", "name")
+    session.add_argument("--hours", type=_hours, default=1.0, metavar="N", help="how long they are good (1)")
+
+    key = actions.add_parser("key", help="access keys")
+    keys = key.add_subparsers(dest="what", required=True, metavar="ACTION")
+    command(keys, "create", _key_create, "make one more access key, which is shown once", "name")
+    command(keys, "disable", _key_disable, "let it sign nothing until it is enabled", "name", "id")
+    command(keys, "enable", _key_enable, "let it sign again", "name", "id")
+    command(keys, "delete", _key_delete, "delete it", "name", "id")
+
+    policy = actions.add_parser("policy", help="what a user may do")
+    policies = policy.add_subparsers(dest="what", required=True, metavar="ACTION")
+    put = command(policies, "put", _policy_put, "give a user a policy, or change it", "name", "policy")
+    put.add_argument("file", metavar="FILE", help="the policy's document (JSON); - for standard input")
+    command(policies, "show", _policy_show, "print a policy's document", "name", "policy")
+    command(policies, "delete", _policy_delete, "take a policy away", "name", "policy")
+
+
+def _hours(text: str) -> float:
+    hours = float(text)
+    if not 0 < hours <= SESSION_HOURS_MAX:
+        raise argparse.ArgumentTypeError(f"{text} is not between 0 and {SESSION_HOURS_MAX}")
+    return hours
+
+
+# --- users ---
+
+
+def _create(arguments: argparse.Namespace) -> int:
+    from trizone.client.users import new_key
+    from trizone.cluster.runtime.random_source import SystemRandom
+    from trizone.dynamo.errors import ApiError
+    from trizone.dynamo.user import User, check_user
+
+    now = time.time()
+    keys: tuple[AccessKey, ...] = ()
+    shown: NewKey | None = None
+    if not arguments.no_key:
+        shown, kept = new_key(_keyring(arguments), SystemRandom(), now)
+        keys = (kept,)
+    user = User(arguments.name, round(now, 3), arguments.admin, keys)
+    try:
+        check_user(user)
+    except ApiError as error:
+        raise CommandError(f"{error.message}.") from None
+
+    async def work(users: UsersClient) -> None:
+        await users.create(user)
+
+    _with_users(arguments, work)
+    _show_key(arguments, arguments.name, shown)
+    return 0
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    async def work(users: UsersClient) -> None:
+        shown = [_shown(user) for user, _ in (await users.all()).values()]
+        if arguments.json:
+            print(json.dumps(shown, indent=2))
+            return
+        for user in shown:
+            print(f"{user['name']}{'  (admin)' if user['admin'] else ''}")
+            for key in user["keys"]:
+                print(f"    key     {key['id']}{'  disabled' if key['disabled'] else ''}")
+            for name in user["policies"]:
+                print(f"    policy  {name}")
+        if not shown:
+            command = command_line("user", "create", "root", "--admin", *target_options(arguments))
+            print(f"There is no user yet. To create one who may do everything: {command}")
+
+    return _with_users(arguments, work)
+
+
+def _shown(user: User) -> dict[str, Any]:
+    """A user without anything secret."""
+    keys = [{"id": key.id, "created": _moment(key.created), "disabled": key.disabled} for key in user.keys]
+    return {
+        "name": user.name,
+        "admin": user.admin,
+        "created": _moment(user.created),
+        "keys": keys,
+        "policies": sorted(user.policies),
+    }
+
+
+def _delete(arguments: argparse.Namespace) -> int:
+    async def work(users: UsersClient) -> None:
+        await users.delete(arguments.name)
+
+    return _with_users(arguments, work)
+
+
+def _session(arguments: argparse.Namespace) -> int:
+    from trizone.client.users import new_session
+    from trizone.cluster.runtime.random_source import SystemRandom
+
+    keyring = _keyring(arguments)
+
+    async def work(users: UsersClient) -> None:
+        if arguments.name not in await users.all():
+            raise CommandError(f"There is no user {arguments.name}.", code=1)
+
+    _with_users(arguments, work)
+    seconds = max(1, int(arguments.hours * 3600))
+    _show_key(arguments, arguments.name, new_session(arguments.name, seconds, keyring, SystemRandom(), time.time()))
+    return 0
+
+
+# --- keys ---
+
+
+def _key_create(arguments: argparse.Namespace) -> int:
+    from trizone.client.users import add_key
+
+    keyring = _keyring(arguments)
+    made: list[NewKey] = []
+
+    async def work(users: UsersClient) -> None:
+        made.append(await add_key(users, arguments.name, keyring))
+
+    _with_users(arguments, work)
+    _show_key(arguments, arguments.name, made[0])
+    return 0
+
+
+def _key_disable(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.user import with_key_disabled
+
+    return _change(arguments, lambda user: with_key_disabled(user, arguments.id, True))
+
+
+def _key_enable(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.user import with_key_disabled
+
+    return _change(arguments, lambda user: with_key_disabled(user, arguments.id, False))
+
+
+def _key_delete(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.user import without_key
+
+    return _change(arguments, lambda user: without_key(user, arguments.id))
+
+
+# --- policies ---
+
+
+def _policy_put(arguments: argparse.Namespace) -> int:
+    from trizone.client.users import settings_of
+    from trizone.dynamo.user import with_policy
+    from trizone.router.access.policy_lint import policy_warnings
+
+    document = read_policy(arguments.file)
+    code = _change(arguments, lambda user: with_policy(user, arguments.policy, document))
+    settings = settings_of(local_directory(arguments), arguments.config)
+    for warning in policy_warnings(document, settings.account_id, {settings.region, *settings.regions}):
+        print(f"Warning: {warning}", file=sys.stderr)
+    return code
+
+
+def read_policy(file: str) -> str:
+    """The JSON text in a file, or on standard input for "-". Raises CommandError."""
+    try:
+        document = decode_text(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
+        json.loads(document)
+    except OSError as error:
+        raise CommandError(f"The policy {file} cannot be read: {error.strerror}.") from None
+    except TextError as error:
+        raise CommandError(f"The policy {file} cannot be read: {error}.") from None
+    except (ValueError, RecursionError) as error:
+        raise CommandError(f"The policy {file} is not JSON: {error}.", code=1) from None
+    return document
+
+
+def _policy_show(arguments: argparse.Namespace) -> int:
+    async def work(users: UsersClient) -> None:
+        found = (await users.all()).get(arguments.name)
+        document = found[0].policies.get(arguments.policy) if found else None
+        if document is None:
+            raise CommandError(f"The user {arguments.name} has no policy {arguments.policy}.", code=1)
+        print(document)
+
+    return _with_users(arguments, work)
+
+
+def _policy_delete(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.user import without_policy
+
+    return _change(arguments, lambda user: without_policy(user, arguments.policy))
+
+
+# --- parts ---
+
+
+def _change(arguments: argparse.Namespace, change: Callable[[User], User]) -> int:
+    async def work(users: UsersClient) -> None:
+        await users.change(arguments.name, change)
+
+    return _with_users(arguments, work)
+
+
+def _with_users(arguments: argparse.Namespace, work: Work) -> int:
+    from trizone.client.users import settings_of, with_users
+
+    asyncio.run(with_users(settings_of(local_directory(arguments), arguments.config), work))
+    return 0
+
+
+def _keyring(arguments: argparse.Namespace) -> Any:
+    from trizone.client.users import key_file_of, keyring_at, settings_of
+    from trizone.cluster.runtime.random_source import SystemRandom
+
+    settings = settings_of(local_directory(arguments), arguments.config)
+    return keyring_at(key_file_of(settings, arguments.key_file), SystemRandom())
+
+
+def _show_key(arguments: argparse.Namespace, user: str, key: NewKey | None) -> None:
+    """Print the key to standard output only."""
+    if arguments.json:
+        shown = {"user": user}
+        if key is not None:
+            shown |= {"access_key": key.access_key, "secret": key.secret}
+            shown |= {"session_token": key.token, "expires": _moment(key.expires)} if key.token else {}
+        print(json.dumps(shown, indent=2))
+    elif key is not None:
+        print(f"AWS_ACCESS_KEY_ID={key.access_key}\nAWS_SECRET_ACCESS_KEY={key.secret}")
+        if key.token:
+            print(f"AWS_SESSION_TOKEN={key.token}\n# good until {_moment(key.expires)}")
+        else:
+            print("# The secret is shown this once.", file=sys.stderr)
+
+
+def _moment(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -1,0 +1,316 @@
+"""Turns a survey of a cluster into the state of its processes, tables and partitions. No I/O."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.records import merge_records
+from trizone.cluster.clients.survey import Survey
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
+from trizone.dynamo.keys import AFTER_ALL_KEYS
+from trizone.dynamo.table import decode_table
+from trizone.local.data_directory import ProcessRecord
+
+REPLICAS = 3
+"""The replication factor."""
+
+
+@dataclass(frozen=True)
+class ReplicaStatus:
+    """One replica; `role` is "unknown" and the positions None while its node does not answer."""
+
+    node: str
+    zone: str
+    role: str
+    position: int | None
+    applied: int | None
+
+
+@dataclass(frozen=True)
+class PartitionStatus:
+    """One partition. `range` is its first and last hash in hexadecimal; `leader` the node's name, if one leads.
+
+    `state` is ok, rebuilding (its membership is changing) or degraded (a full replica's node does not respond, there
+    are too few replicas, or two share a zone).
+
+    `keys` are its row keys in hexadecimal: the lowest, and the first above it, or None at the table's end. The units
+    are per second, and None while auto-admin has no leader. `unsplittable` says why a hot partition does not split.
+    """
+
+    table: str
+    partition: int
+    range: tuple[str, str]
+    epoch: int
+    leader: str | None
+    replicas: tuple[ReplicaStatus, ...]
+    state: str = "ok"
+    keys: tuple[str, str | None] = ("", None)
+    items: int | None = None
+    size_bytes: int | None = None
+    read_units: float | None = None
+    write_units: float | None = None
+    parent: int | None = None
+    children: tuple[int, ...] = ()
+    splitting: bool = False
+    unsplittable: str = ""
+
+    @property
+    def base_table(self) -> str:
+        """`table` without the name of an index."""
+        return self.table.partition("/")[0]
+
+
+@dataclass(frozen=True)
+class TableStatus:
+    """One table. `key` has the types of its key attributes. The counts are None while a partition does not report."""
+
+    name: str
+    status: str
+    key: dict[str, str]
+    items: int | None
+    size_bytes: int | None
+    indexes: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class AutoAdminStatus:
+    """One member of auto-admin. `role`: leader, follower or candidate; learner while it does not vote, waiting while it
+    has not found the others, unknown while it does not answer."""
+
+    name: str
+    role: str
+    epoch: int | None
+    position: int | None
+    applied: int | None
+
+
+@dataclass(frozen=True)
+class ArchiveStatus:
+    """The cluster's part of the archive. `tables` counts those whose changes it follows."""
+
+    location: str
+    size_bytes: int
+    tables: int
+    lag_seconds: float
+    problems: tuple[str, ...]
+    history: str = ""
+    """The name of its folder in `clusters/`."""
+    forked_from: str = ""
+
+
+@dataclass(frozen=True)
+class Status:
+    """What `trizone status` prints."""
+
+    endpoint: str
+    processes: tuple[ProcessRecord, ...]
+    partitions: tuple[PartitionStatus, ...]
+    auto_admins: tuple[AutoAdminStatus, ...] = ()
+    region: str = ""
+    has_catalog: bool = True
+    tables: tuple[TableStatus, ...] = ()
+    silent: frozenset[str] = frozenset()
+    """Addresses of the auto-admins and storage nodes that did not answer."""
+    survivors: Mapping[int, tuple[str, ...]] = field(default_factory=dict)
+    """For each partition that has lost its majority, the nodes that answer and hold its items."""
+    sealed_partitions: tuple[PartitionStatus, ...] = ()
+    jobs: Mapping[str, Job] = field(default_factory=dict)
+    archive: ArchiveStatus | None = None
+    """None while it is unused, or auto-admin has no leader."""
+
+
+def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
+    """`launched` are the processes of `trizone up`; without them the survey says which there are."""
+    catalog = common_pb2.CatalogUpdate.FromString(survey.catalog)
+    reports = {report.node.node: report for report in map(node_pb2.Report.FromString, survey.reports)}
+    members = {address: admin_pb2.StatusReply.FromString(reply or b"") for address, reply in survey.members.items()}
+    processes = tuple(launched or _processes(survey.region, catalog, reports, members))
+    admins = [process for process in processes if process.role == "autoadmin"]
+    names = {report.node.name for report in reports.values()}
+    silent = [each for each in processes if each.role == "storagenode" and each.name not in names]
+    silent += [each for each in admins if survey.members[each.address] is None]
+    replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
+    return Status(
+        endpoint=endpoint,
+        processes=processes,
+        partitions=_with_loads(partitions(catalog, reports.values()), members.values()),
+        sealed_partitions=partitions(catalog, reports.values(), common_pb2.PartitionRecord.SEALED),
+        auto_admins=tuple(_auto_admin(process.name, members[process.address].member) for process in admins),
+        region=survey.region,
+        has_catalog=bool(catalog.nodes),
+        tables=tuple(_tables(catalog, replicas)),
+        silent=frozenset(process.address for process in silent),
+        survivors=dict(_survivors(catalog, replicas)),
+        archive=next(_archives(members.values()), None),
+        jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
+    )
+
+
+def health_of(partition: PartitionStatus, status: Status) -> str:
+    """The partition's state, unless it has no majority or no leader."""
+    if partition.partition in status.survivors:
+        return "no majority"
+    return partition.state if partition.leader else "no leader"
+
+
+def _with_loads(
+    found: tuple[PartitionStatus, ...], members: Iterable[admin_pb2.StatusReply]
+) -> tuple[PartitionStatus, ...]:
+    leader = next((reply for reply in members if reply.member.serving), None)
+    if leader is None:
+        return found
+    loads = defaultdict(admin_pb2.PartitionLoad, {load.partition: load for load in leader.loads})
+    pairs = ((partition, loads[partition.partition]) for partition in found)
+    return tuple(
+        replace(each, read_units=round(load.read, 1), write_units=round(load.write, 1), unsplittable=load.unsplittable)
+        for each, load in pairs
+    )
+
+
+def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatus]:
+    for each in (member.archive for member in members):
+        if each.size or each.tables or each.problems:
+            lag, problems = round(each.lag_seconds, 1), tuple(each.problems)
+            yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
+
+
+def _processes(
+    region: str,
+    catalog: common_pb2.CatalogUpdate,
+    reports: Mapping[int, node_pb2.Report],
+    members: Mapping[str, admin_pb2.StatusReply],
+) -> Iterator[ProcessRecord]:
+    """Auto-admins have no names of their own. Routers are known only while they watch auto-admin's leader."""
+    for address, reply in members.items():
+        yield ProcessRecord(address, "autoadmin", region, None, reply.pid or None, address, "")
+    for node in sorted(catalog.nodes, key=lambda node: (node.zone, node.name)):
+        if not node.removed:
+            pid = reports[node.node].pid if node.node in reports else None
+            yield ProcessRecord(node.name, "storagenode", region, node.zone, pid, node.address, node.metrics)
+    for router in sorted((each for reply in members.values() for each in reply.routers), key=lambda each: each.name):
+        yield ProcessRecord(router.name, "router", region, None, router.pid, router.address, router.metrics)
+
+
+def _auto_admin(name: str, member: admin_pb2.MemberRecord) -> AutoAdminStatus:
+    if not member.role:
+        return AutoAdminStatus(name, "unknown", None, None, None)
+    return AutoAdminStatus(name, member.role, member.epoch, member.position, member.applied)
+
+
+def _active(catalog: common_pb2.CatalogUpdate) -> list[common_pb2.PartitionRecord]:
+    return [record for record in catalog.partitions if record.state == common_pb2.PartitionRecord.ACTIVE]
+
+
+def _has_items(replica: node_pb2.ReplicaReport) -> bool:
+    return not replica.log_only and not replica.lacks_state
+
+
+def _tables(catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport]) -> Iterator[TableStatus]:
+    """Users' tables by name, counted at the replica of each partition that has applied most."""
+    newest = defaultdict(list)
+    for partition in _active(catalog):
+        answering = (replicas[place.replica] for place in partition.replicas if place.replica in replicas)
+        newest[partition.table].append(max(filter(_has_items, answering), key=lambda each: each.applied, default=None))
+    for record in sorted((record for record in catalog.tables if record.name), key=lambda record: record.name):
+        table = decode_table(record.definition)
+        counts = [replica for replica in newest[record.table] if replica is not None]
+        complete = len(counts) == len(newest[record.table])
+        yield TableStatus(
+            name=record.name,
+            status=table.status,
+            key={name: table.attribute_types[name] for name in table.keys.attributes},
+            items=sum(replica.items for replica in counts) if complete else None,
+            size_bytes=sum(replica.size for replica in counts) if complete else None,
+            indexes=tuple(index.name for index in (*table.local_indexes, *table.global_indexes)),
+        )
+
+
+def _survivors(
+    catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport]
+) -> Iterator[tuple[int, tuple[str, ...]]]:
+    """The replicas' own membership says who votes: the catalog also lists replicas that have not joined yet."""
+    names = {node.node: node.name for node in catalog.nodes}
+    for record in (each for each in catalog.partitions if each.state != common_pb2.PartitionRecord.DROPPED):
+        answering = {place.node: replicas[place.replica] for place in record.replicas if place.replica in replicas}
+        newest = max(answering.values(), key=lambda each: each.membership_version, default=node_pb2.ReplicaReport())
+        groups = (newest.voters or [place.replica for place in record.replicas], newest.old_voters)
+        if any(2 * sum(voter in replicas for voter in voters) <= len(voters) for voters in groups if voters):
+            holders = (names.get(node, str(node)) for node, replica in answering.items() if _has_items(replica))
+            yield record.partition, tuple(holders)
+
+
+def partitions(
+    catalog: common_pb2.CatalogUpdate,
+    reports: Iterable[node_pb2.Report],
+    state: int = common_pb2.PartitionRecord.ACTIVE,
+) -> tuple[PartitionStatus, ...]:
+    """Partitions by table and range: places from the catalog, roles and positions from the nodes' own reports."""
+    reported = {report.node.node: {replica.replica: replica for replica in report.replicas} for report in reports}
+    names = {record.table: record.name for record in catalog.tables}
+    tables = {record.table: _shown_name(record, names) for record in catalog.tables}
+    nodes = {record.node: record for record in catalog.nodes}
+    found = [
+        _partition(record, tables.get(record.table, ""), nodes, reported)
+        for record in catalog.partitions
+        if record.state == state
+    ]
+    return tuple(sorted(found, key=lambda partition: (partition.table, partition.keys[0], partition.partition)))
+
+
+def _shown_name(record: common_pb2.TableRecord, names: Mapping[int, str]) -> str:
+    """A table's name; of the table that holds a global index's rows, the base table's and the index's."""
+    if record.name:
+        return record.name
+    table = decode_table(record.definition)
+    base = names.get(table.index_of)
+    return f"{base}/{table.index_name}" if base else ""
+
+
+def _partition(
+    record: common_pb2.PartitionRecord, table: str, nodes: dict[int, Any], reported: dict[int, Any]
+) -> PartitionStatus:
+    leader, epoch, replicas = None, 0, []
+    for place in record.replicas:
+        name = nodes[place.node].name if place.node in nodes else str(place.node)
+        replica = reported.get(place.node, {}).get(place.replica)
+        if replica is None:
+            replicas.append(ReplicaStatus(name, place.zone, "unknown", None, None))
+            continue
+        role = "log" if place.log_only else replica.role
+        replicas.append(ReplicaStatus(name, place.zone, role, replica.position, replica.applied))
+        if replica.epoch > epoch:  # a leader of an older epoch does not know yet that it was deposed
+            leader, epoch = None, replica.epoch
+        if replica.epoch == epoch and replica.role == "leader":
+            leader = name
+    partition = partition_from_wire(record)
+    answering = filter(None, (reported.get(place.node, {}).get(place.replica) for place in record.replicas))
+    newest = max(filter(_has_items, answering), key=lambda each: each.applied, default=None)
+    counts = None if partition.children else newest
+    return PartitionStatus(
+        table,
+        record.partition,
+        (record.low.hex(), record.high.hex()),
+        epoch,
+        leader,
+        tuple(replicas),
+        _state(record, reported),
+        keys=(partition.low.hex(), None if partition.high == AFTER_ALL_KEYS else partition.high.hex()),
+        items=counts.items if counts else None,
+        size_bytes=counts.size if counts else None,
+        parent=partition.parent or None,
+        children=partition.children,
+        splitting=partition.split is not None,
+    )
+
+
+def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any]) -> str:
+    wanted = [place for place in record.replicas if place.replica not in record.leaving]
+    whole = all(not place.log_only and place.replica in reported.get(place.node, {}) for place in wanted)
+    if record.change:
+        return "rebuilding"
+    return "ok" if whole and len({place.zone for place in wanted}) == max(len(wanted), REPLICAS) else "degraded"

@@ -1,0 +1,92 @@
+"""Copies of the catalog in the archive: each history's latest state, and its cluster backups."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.archive.encoding import ArchiveDamagedError, decode_document
+from trizone.cluster.archive.names import root_prefix
+from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, Backup
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
+from trizone.dynamo.table import Table
+from trizone.dynamo.user import User
+
+CATALOGS: Final = "catalogs/"
+LATEST: Final = "latest-"
+"""Auto-admin keeps a current copy under this prefix and its root's name. Cluster backups have other names."""
+SPARE: Final = "catalog"
+"""A second copy of the latest state, in the history's folder."""
+RETIRED_CATALOGS: Final = "retired/catalogs/"
+COPY_AGAIN_S: Final = 600.0
+"""An earlier leader's late upload may replace the latest state, so even an unchanged one is written again."""
+
+
+class CatalogCopy(msgspec.Struct, frozen=True):
+    """What users have defined in a cluster. Their secret keys are sealed."""
+
+    root: str
+    time: float
+    tables: tuple[Table, ...]
+    users: tuple[User, ...]
+    backups: dict[str, Backup]
+    table_backups: dict[str, str] = {}
+    """In a cluster backup, the id of each table's backup by the table's name."""
+    region: str = ""
+
+
+def copy_of(topology: Topology, time: float, region: str = "") -> CatalogCopy:
+    """The catalog without tables and backups that are still being created, but with all system backups."""
+    root, tables = ROOTS.get(topology.records, OWN), (record.table for record in topology.tables.values())
+    return CatalogCopy(
+        "" if root is None else root.name,
+        time,
+        tuple(table for table in tables if table.name and table.status != "CREATING" and not table.loading),
+        tuple(record.user for record in topology.users.values()),
+        {key: backup for key, backup in BACKUPS.all(topology.records).items() if backup.available or backup.expires},
+        region=region,
+    )
+
+
+def latest_keys(root: str) -> tuple[str, str]:
+    """Both copies of a history's latest state."""
+    return f"{CATALOGS}{LATEST}{root}", root_prefix(root) + SPARE
+
+
+def cluster_backup_key(root: str, name: str) -> str:
+    """Release 288832b wrote no `root` into the key."""
+    return f"{CATALOGS}{root}/{name}"
+
+
+async def read_catalog(store: ObjectStore, key: str) -> CatalogCopy:
+    """Raises ArchiveDamagedError, also if it is missing, and other ObjectStoreErrors."""
+    try:
+        return decode_document(key, await store.get(key), CatalogCopy)
+    except NoSuchKeyError:
+        raise ArchiveDamagedError(key) from None
+
+
+async def read_latest(store: ObjectStore, root: str) -> CatalogCopy:
+    """The newer of a history's intact copies. Raises as `read_catalog` does."""
+    copies = []
+    for key in latest_keys(root):
+        try:
+            copies.append(await read_catalog(store, key))
+        except ArchiveDamagedError:
+            continue
+    if not (own := [copy for copy in copies if copy.root == root]):
+        raise ArchiveDamagedError(latest_keys(root)[0])
+    return max(own, key=lambda copy: copy.time)
+
+
+async def latest_roots(store: ObjectStore) -> list[str]:
+    """The histories that have a file of their latest state, and perhaps stray names. Raises ObjectStoreError."""
+    names = [each.key.removeprefix(CATALOGS + LATEST) async for each in store.list(CATALOGS + LATEST)]
+    return sorted(name for name in names if name and "/" not in name)
+
+
+async def has_folder(store: ObjectStore, root: str) -> bool:
+    """Whether the archive has the history's marker."""
+    return bool(root) and bool([each async for each in store.list(f"{root_prefix(root)}marker")])

@@ -1,0 +1,181 @@
+"""The catalog records that refer to the archive, and the documents that describe backups and forks in it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from trizone.cluster.archive.manifest import Contents, Period
+from trizone.cluster.archive.names import claim_of, step_of
+from trizone.cluster.catalog.records import RecordKind
+from trizone.dynamo.table import Index, Table, Throughput
+
+RESTORE: Final = "restore"
+"""The kind of a restore's job."""
+SYSTEM_BACKUP_S: Final = 35 * 86_400
+OWN: Final = "own"
+"""The id of the only `ArchiveRoot`."""
+
+
+class Fork(msgspec.Struct, frozen=True):
+    """Where a history comes from. It inherits the tables whose ids are below `next_table`."""
+
+    parents: tuple[str, ...]
+    """Nearest first."""
+    time: float
+    reason: str
+    next_table: int
+
+
+class ArchiveRoot(msgspec.Struct, frozen=True):
+    """The folder of the cluster's history. Its `name` is random, so no other cluster writes it."""
+
+    name: str
+    location: str = ""
+    """The setting `archive` at the last claim."""
+    claims: int = 0
+    steps: dict[str, int] = {}
+    """The latest claims, with the number of times that each was renewed."""
+    fork: Fork | None = None
+
+    @property
+    def lineage(self) -> tuple[str, ...]:
+        """This history and those that it inherits from."""
+        return (self.name, *(self.fork.parents if self.fork else ()))
+
+    def lists(self, name: str) -> bool:
+        """Whether one of the latest claims wrote this object, before any renewal that the catalog lacks."""
+        return (step := step_of(name)) is not None and step <= self.steps.get(claim_of(name), -1)
+
+
+class ArchivedPeriod(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A period of a table in the archive."""
+
+    root: str
+    table: int
+    period: Period
+    backup: str = ""
+    """The name of a backup's own manifest. Empty: the table's manifest has the period."""
+    region: str = ""
+    """Set if it is in the archive of another region."""
+
+    @classmethod
+    def at(cls, root: str, table: int, time: int) -> ArchivedPeriod:
+        """One moment."""
+        return cls(root, table, Period(time, time))
+
+
+class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A backup. Auto-admin sets `source` and the counts, and `available` once it has read the backup back."""
+
+    name: str
+    table: Table
+    created: float
+    source: ArchivedPeriod | None = None
+    items: int = 0
+    size: int = 0
+    available: bool = False
+    expires: float = 0.0
+    """Set for a system backup."""
+    deleted_by: int = 0
+    """The operation id of the one DeleteBackup that succeeds."""
+    exact: bool = False
+    """Whether `items` is the storage nodes' count at exactly its moment."""
+    foreign: bool = False
+    """A cluster restore has listed it here. It stays in the other cluster's folder."""
+
+    @property
+    def lost_s(self) -> float:
+        """By how much damage has moved a system backup ahead of its table's deletion."""
+        return round(self.expires - SYSTEM_BACKUP_S - self.created, 3) if self.expires else 0.0
+
+    def moved_to(self, source: ArchivedPeriod) -> Backup:
+        """An unfinished system backup at an earlier moment."""
+        return replace(self, source=source, created=source.period.last / 1000, exact=False)
+
+    def is_of(self, root: ArchiveRoot) -> bool:
+        """Whether this history has made it, or inherits it."""
+        return self.source is not None and self.source.root in root.lineage and not self.foreign
+
+
+class BackupManifest(msgspec.Struct, frozen=True):
+    """All that a backup needs. `id` is that of its record."""
+
+    id: str
+    backup: Backup
+    contents: Contents
+
+
+class ReadingJob(msgspec.Struct, frozen=True):
+    """The member of any job's details that keeps a period in the archive while the job runs."""
+
+    archived: ArchivedPeriod | None = None
+
+
+class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The details of a restore's job. `summary` is its RestoreSummary in the API."""
+
+    archived: ArchivedPeriod
+    definition: Table
+    summary: dict[str, str | float | bool] = {}
+    written: tuple[bytes, int] = (b"", 0)
+    """A checkpoint, and the number of items below it."""
+
+
+ROOTS: Final = RecordKind("archive", ArchiveRoot)
+BACKUPS: Final = RecordKind("backup", Backup)
+DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
+"""By the backup's id, from its deletion until the archive has recorded that."""
+RESTORED_FROM: Final = RecordKind("restored-from", float)
+"""By root, when this cluster was restored from another one."""
+FALLBACKS: Final = RecordKind("restore-fallback", str)
+"""By a table's UUID, the earlier time that a cluster restore took for it, and the damage that caused this."""
+
+
+def new_root_name(cluster_id: str, random: bytes) -> str:
+    """The name of a new history. `random` has four bytes."""
+    return f"{cluster_id}-{random.hex()}"
+
+
+def backup_id(table_name: str, created: float, random: bytes) -> str:
+    """The id of a backup's record, which is also the end of its ARN. `random` has four bytes."""
+    return f"{table_name}/backup/{round(created * 1000):014d}-{random.hex()}"
+
+
+def restore_job_id(table_id: str) -> str:
+    """The id of the job that fills the table with this UUID."""
+    return f"{RESTORE}-{table_id.replace('-', '')[:20]}"
+
+
+def restored_table(table: Table, name: str, table_id: str, now: float) -> Table:
+    """A new table with the settings that DynamoDB restores: keys, indexes, billing and encryption."""
+    return Table(
+        id=0,
+        name=name,
+        schema_version=1,
+        attribute_types=table.attribute_types,
+        keys=table.keys,
+        created=now,
+        table_id=table_id,
+        billing=table.billing,
+        on_demand_since=now if table.billing == "PAY_PER_REQUEST" else 0.0,
+        throughput=Throughput(table.throughput.read, table.throughput.write),
+        on_demand_read=table.on_demand_read,
+        on_demand_write=table.on_demand_write,
+        local_indexes=table.local_indexes,
+        global_indexes=tuple(_restored_index(each) for each in table.global_indexes if each.status != "DELETING"),
+        sse_key=table.sse_key,
+    )
+
+
+def _restored_index(index: Index) -> Index:
+    units = Throughput(index.throughput.read, index.throughput.write)
+    return replace(index, table=0, status="CREATING", backfilling=False, throughput=units, warm_read=0, warm_write=0)
+
+
+def recorded_table(table: Table) -> Table:
+    """The settings that a backup records."""
+    restored = restored_table(table, table.name, table.table_id, table.created)
+    return replace(restored, id=table.id, streams=table.streams[-1:], ttl_attribute=table.ttl_attribute)

@@ -1,0 +1,26 @@
+"""The catalog records that list the latest changes made by auto scaling."""
+
+from __future__ import annotations
+
+import msgspec
+
+from trizone.cluster.catalog.records import RecordKind
+from trizone.dynamo.table import ScalingDimension
+
+
+class ScalingActivity(msgspec.Struct, frozen=True, array_like=True):
+    """One change of provisioned units. `policy` names its cause, and is empty if the target's bounds caused it."""
+
+    time: float
+    before: int
+    after: int
+    policy: str
+
+
+ACTIVITIES = RecordKind("scaling", tuple[ScalingActivity, ...])
+"""For each target, newest first."""
+
+
+def activities_id(table: int, dimension: ScalingDimension) -> str:
+    """The id of a target's record."""
+    return f"{table}/{dimension.index}/{dimension.direction}"

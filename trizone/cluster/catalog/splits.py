@@ -1,0 +1,76 @@
+"""The catalog's records about splits, and the number of partitions that a table's throughput needs."""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import Final, Literal, TypeAlias, get_args
+
+import msgspec
+
+from trizone.cluster.catalog.records import RecordKind
+from trizone.cluster.catalog.throttling import DEFAULT_POLICY, policy_of
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.dynamo.table import Index, Table
+
+SplitCause: TypeAlias = Literal["request", "size", "heat", "cpu", "throughput"]
+SPLIT_CAUSES: Final[tuple[SplitCause, ...]] = get_args(SplitCause)
+SPLIT_JOB: Final = "split"
+SPLIT_METHOD: Final = "Admin/Split"
+INTERNAL_NAME: Final = "(internal)"
+"""What commands call the transaction ledger."""
+
+
+class SplitDetail(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The `detail` of a split's job: the ids of the parent and its children."""
+
+    cause: SplitCause
+    parent: int
+    left: int
+    right: int
+    blocked_since: float = 0.0
+
+
+class SplitSummary(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The cluster's completed splits by cause, and a copy of auto-admin's setting for routers."""
+
+    counts: dict[str, int] = {}
+    partitions_per_table_max: int = 128
+
+
+SUMMARIES: Final = RecordKind("splits", SplitSummary)
+SUMMARY_ID: Final = "cluster"
+
+
+def split_summary(topology: Topology) -> SplitSummary:
+    """The cluster's summary."""
+    return SUMMARIES.get(topology.records, SUMMARY_ID) or SplitSummary()
+
+
+def shown_name(topology: Topology, table: Table) -> str:
+    """TABLE, TABLE/INDEX or `INTERNAL_NAME`."""
+    base = topology.table(table.index_of)
+    return f"{base.name}/{table.index_name}" if base else table.name or INTERNAL_NAME
+
+
+def partitions_needed(topology: Topology, table: Table, index: Index | None = None) -> int:
+    """The partitions that the provisioned and warm throughput of a table or index need, by DynamoDB's limits.
+
+    The initial warm throughput of on-demand mode counts only for a throttled table that was switched to that mode.
+    """
+    owner, limits = index or table, DEFAULT_POLICY
+    read, write = owner.warm_read, owner.warm_write
+    if table.billing == "PAY_PER_REQUEST" and table.on_demand_switches and policy_of(topology).applies_to(table):
+        write = max(write, limits.on_demand_write_units)
+    elif (read, write) == (limits.on_demand_read_units, limits.on_demand_write_units):
+        read = write = 0
+    read, write = max(read, owner.throughput.read), max(write, owner.throughput.write)
+    return ceil(max(read / limits.partition_read_units, write / limits.partition_write_units))
+
+
+def partitions_missing(topology: Topology, table: Table, index: Index | None = None) -> int:
+    """How many splits auto-admin has yet to make for the throughput of a table or index."""
+    if not topology.enabled(Feature.SPLITS):
+        return 0
+    needed = min(partitions_needed(topology, table, index), split_summary(topology).partitions_per_table_max)
+    return max(0, needed - len(topology.partitions_of(index.table if index else table.id)))

@@ -1,0 +1,1 @@
+"""The clients through which processes ask auto-admin and storage nodes for their state."""

@@ -1,0 +1,168 @@
+"""The client of auto-admin for routers, storage nodes, replicators and the command line.
+
+Only the leading member serves calls and streams. The others reply `not_leader` and name the leader if they know it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from typing import TypeVar
+
+from google.protobuf.message import DecodeError, Message
+
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.features import check_level
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.wire import admin_pb2, admission_pb2, common_pb2
+from trizone.dynamo.errors import ApiError
+
+ELECTION_PAUSE = 0.2
+"""Seconds between two rounds of the members while none of them leads."""
+
+_STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
+
+Reply = TypeVar(
+    "Reply",
+    admin_pb2.TableReply,
+    admin_pb2.UserReply,
+    admin_pb2.NodeReply,
+    admin_pb2.RecordReply,
+    admin_pb2.ArchiveReply,
+    admission_pb2.UsageReply,
+    admission_pb2.HotKeysReply,
+    common_pb2.CatalogUpdate,
+)
+Updates = AsyncIterator[common_pb2.CatalogUpdate]
+
+_log = logging.getLogger(__name__)
+
+
+class NoLeaderError(Exception):
+    """No member answered as the leader in time."""
+
+
+class InDoubtError(Exception):
+    """The leader proposed the change and then lost its leadership. The change may still commit."""
+
+
+class AdminClient:
+    """Finds the leader among the members at `addresses` and remembers it."""
+
+    def __init__(self, transport: Transport, addresses: Iterable[str]) -> None:
+        self._transport = transport
+        self._addresses = list(addresses)
+        self._leader = ""
+
+    async def call(
+        self,
+        method: str,
+        request: Message,
+        kind: type[Reply],
+        seconds: float,
+        *,
+        await_election: bool = True,
+        repeat_in_doubt: bool = True,
+    ) -> Reply:
+        """The leader's reply. Each member has `seconds` to answer, and an election is awaited for as long.
+
+        Raises NoLeaderError; after the first round if no member answers or `await_election` is false. Raises
+        InDoubtError only if `repeat_in_doubt` is false.
+        """
+        message, loop = request.SerializeToString(), asyncio.get_running_loop()
+        deadline = loop.time() + seconds
+        while True:
+            answered = False
+            for address in self._round():
+                reply = await self._call_member(address, method, message, kind, seconds)
+                if reply is None:
+                    continue
+                if not reply.not_leader:
+                    return reply
+                if not repeat_in_doubt and getattr(reply, "in_doubt", False):
+                    raise InDoubtError
+                answered = True
+            if not (answered and await_election) or loop.time() >= deadline:
+                raise NoLeaderError
+            await asyncio.sleep(ELECTION_PAUSE)
+
+    async def follow(self, method: str, session: Callable[[Stream, Updates], Awaitable[None]]) -> bool:
+        """Run `session` on a stream to each member in turn until one leads, and return when that stream ends.
+
+        `session` gets the stream, for sending, and the leader's updates. Returns False if no member sent an update.
+        Raises TooOldError if the leader refuses this process.
+        """
+        served = False
+
+        async def updates(address: str, stream: Stream) -> Updates:
+            nonlocal served
+            while (message := await stream.receive()) is not None:
+                try:
+                    update = common_pb2.CatalogUpdate.FromString(message)
+                except DecodeError as error:
+                    _log.warning("auto-admin %s sent an unreadable update: %s", address, error)
+                    continue
+                if update.not_leader:
+                    check_level(update.required_level)
+                    self._demote(address, update.leader)
+                    return
+                served, self._leader = True, address
+                yield update
+
+        for address in self._round():
+            try:
+                stream = await self._transport.open_stream(address, method)
+                try:
+                    await session(stream, updates(address, stream))
+                finally:
+                    stream.close()
+            except TransportError as error:
+                _log.debug("%s to auto-admin %s broke: %s", method, address, error)
+            self._demote(address)
+            if served:
+                break
+        return served
+
+    async def _call_member(
+        self, address: str, method: str, message: bytes, kind: type[Reply], seconds: float
+    ) -> Reply | None:
+        try:
+            reply = kind.FromString(await self._transport.call(address, method, message, seconds))
+        except (TransportError, OSError, DecodeError) as error:
+            _log.debug("auto-admin %s did not answer %s: %s", address, method, error)
+            self._demote(address)
+            return None
+        except asyncio.CancelledError:
+            self._demote(address)  # a member that hangs must not use up the next call's time too
+            raise
+        if reply.not_leader:
+            self._demote(address, reply.leader)
+        else:
+            self._leader = address
+        return reply
+
+    def _round(self) -> Iterator[str]:
+        """Each member once. The presumed leader comes next, even if a reply names it during the round."""
+        asked = {""}
+        while address := next((each for each in (self._leader, *self._addresses) if each not in asked), ""):
+            asked.add(address)
+            yield address
+
+    def _demote(self, address: str, leader: str = "") -> None:
+        """Ask `address` last from now on, and `leader` first if there is one."""
+        if leader or self._leader == address:
+            self._leader = leader
+        if address in self._addresses:
+            self._addresses.remove(address)
+            self._addresses.append(address)
+
+
+def raise_for_error(
+    reply: admin_pb2.ArchiveReply | admin_pb2.TableReply | admin_pb2.UserReply | admin_pb2.RecordReply,
+) -> None:
+    """Raise the Conflict or other ApiError that the reply carries, if any."""
+    if reply.error_type == Conflict.TYPE:
+        raise Conflict(reply.error_message)
+    if reply.error_type:
+        raise ApiError(reply.error_type, reply.error_message, status=_STATUS.get(reply.error_type, 400))

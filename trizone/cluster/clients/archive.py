@@ -1,0 +1,93 @@
+"""Calls to the archiver, which runs in auto-admin's leader."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from trizone.cluster.archive.manifest import Period
+from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod, Backup, backup_id, recorded_table
+from trizone.cluster.clients.admin import AdminClient, NoLeaderError, raise_for_error
+from trizone.cluster.clients.records import RecordClient
+from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.table import Table
+
+METHOD: Final = "Admin/Archive"
+PROBES: Final = "probe-"
+TIMEOUT_S: Final = 15.0
+PROBE_AGAIN_S: Final = 10.0
+
+_log = logging.getLogger(__name__)
+
+
+class ArchiveClient:
+    """One process's access to the archiver."""
+
+    def __init__(self, admin: AdminClient, cluster_id: str) -> None:
+        self._admin = admin
+        self._cluster_id = cluster_id
+        self._records = RecordClient(admin, cluster_id)
+
+    async def window(self, table: int) -> ArchivedPeriod | None:
+        """The table's restorable times, up to now if the archive can catch up within seconds. Raises ApiError."""
+        reply = await self._call(admin_pb2.ArchiveRequest(table=table))
+        return (
+            ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms)) if reply.latest_ms else None
+        )
+
+    async def create_backup(self, table: Table, name: str, now: float, random: RandomSource) -> tuple[str, Backup]:
+        """Start a backup of a moment within this call, and return its id and record. Raises ApiError."""
+        new = Backup(name, recorded_table(table), round(now, 3))
+        key = backup_id(table.name, new.created, random.bytes(4))
+        await self._records.change(BACKUPS, key, lambda stored: stored or new)
+        try:
+            reply = await self._call(admin_pb2.ArchiveRequest(table=table.id))
+        finally:
+            backup = await self._records.change(BACKUPS, key, lambda found: found if found and found.source else None)
+        if backup is None:
+            raise ApiError(
+                "ContinuousBackupsUnavailableException",
+                reply.problem or f"Backups are being enabled for the table: {table.name}. Please retry later",
+            )
+        return key, backup
+
+    async def probe(self, store: ObjectStore, process: str, random: RandomSource) -> str:
+        """Why the archiver cannot read an object written to `store`, or "". Raises ApiError and ObjectStoreError."""
+        name = random.bytes(8).hex()
+        await store.put(PROBES + name, b"")
+        try:
+            return (await self._call(admin_pb2.ArchiveRequest(probe=name, process=process))).problem
+        finally:
+            await store.delete(PROBES + name)
+
+    async def check_shared(
+        self, store: ObjectStore, process: str, random: RandomSource, leads: Callable[[], bool] = lambda: False
+    ) -> None:
+        """Probe until that succeeds. A failure shows in the log and the status, but requests are served meanwhile."""
+        logged = ""
+        while not leads():
+            try:
+                if not (problem := await self.probe(store, process, random)):
+                    return
+            except ObjectStoreError as error:
+                problem = f"the archive cannot be written: {error}"
+            except ApiError:
+                problem = logged
+            if problem != logged:
+                _log.error("%s", logged := problem)
+            await asyncio.sleep(PROBE_AGAIN_S)
+
+    async def _call(self, request: admin_pb2.ArchiveRequest) -> admin_pb2.ArchiveReply:
+        request.cluster_id = self._cluster_id
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                reply = await self._admin.call(METHOD, request, admin_pb2.ArchiveReply, TIMEOUT_S)
+        except (NoLeaderError, TimeoutError):
+            raise unavailable("No auto-admin answers: backups and restores are not possible now") from None
+        raise_for_error(reply)
+        return reply

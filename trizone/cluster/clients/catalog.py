@@ -1,0 +1,306 @@
+"""A process's copy of catalog and topology, and the calls that change tables.
+
+Auto-admin may be down for any time. The copy then stays in use, and storage nodes supply theirs (`Node/Catalog`) to a
+process that starts meanwhile. Of several copies, the one with the highest (epoch, version) counts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+
+from google.protobuf.message import DecodeError
+from msgspec import MsgspecError
+
+from trizone.cluster.catalog.convert import record_to_wire, table_from_wire, update_from_wire
+from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value
+from trizone.cluster.catalog.topology import Topology, UpdateRefused
+from trizone.cluster.clients.admin import AdminClient, NoLeaderError, Updates, raise_for_error
+from trizone.cluster.clients.archive import ArchiveClient
+from trizone.cluster.clients.records import RecordClient
+from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
+from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
+from trizone.dynamo.errors import unavailable
+from trizone.dynamo.table import Table, encode_table
+
+BACKOFF_MIN = 0.1
+BACKOFF_MAX = 2.0
+REFRESH_TIMEOUT = 0.3
+"""Seconds that a request waits for a newer catalog before it uses the local copy."""
+CHANGE_TIMEOUT = 15.0
+COPY_TIMEOUT = 2.0
+"""Seconds that a peer has to send the catalog while no request waits for it."""
+VISIBLE_TIMEOUT = 5.0
+
+_log = logging.getLogger(__name__)
+
+
+class CatalogClient:
+    """This process's view of tables, partitions and nodes, and the calls that change tables.
+
+    `auto_admins` and `seeds` (storage nodes) are addresses. `record` identifies this watcher to auto-admin. `start`
+    begins the watch.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        cluster_id: str,
+        auto_admins: Iterable[str],
+        seeds: Iterable[str] = (),
+        record: common_pb2.RouterRecord | None = None,
+    ) -> None:
+        self._transport = transport
+        self._cluster_id = cluster_id
+        self._admin = AdminClient(transport, auto_admins)
+        self._records = RecordClient(self._admin, cluster_id)
+        self.archive = ArchiveClient(self._admin, cluster_id)
+        self._seeds = list(seeds)
+        self._record = record
+        self.region_levels: dict[str, int] = {}
+        """The required level of each linked region, which a replicator reports to auto-admin; 0: unknown."""
+        self._refusal: TooOldError | None = None
+        self._topology = Topology(cluster_id)
+        self._changed: dict[asyncio.Future[None], None] = {}  # ordered, to keep the simulation deterministic
+        self._refreshing: asyncio.Task[bool] | None = None
+        self._tasks = Tasks()
+        self._stream: Stream | None = None
+
+    @property
+    def topology(self) -> Topology:
+        """The newest view."""
+        return self._topology
+
+    @property
+    def watching(self) -> bool:
+        """Whether a watch on auto-admin is open."""
+        return self._stream is not None
+
+    def start(self) -> None:
+        """Follow the catalog until `close`."""
+        self._tasks.restarting("catalog_watch", self._follow)
+
+    async def close(self) -> None:
+        """Stop following."""
+        self._tasks.cancel()
+        if self._refreshing is not None:
+            self._refreshing.cancel()
+        if self._stream is not None:
+            self._stream.close()
+
+    # --- reading ---
+
+    async def ready(self) -> None:
+        """Return once there is any view at all. Raises TooOldError."""
+        while not self._topology.version:
+            if self._refusal is not None:
+                raise self._refusal
+            await self._change()
+
+    async def refused(self) -> None:
+        """Never returns. Raises TooOldError once the cluster requires a newer version than this process runs."""
+        while self._refusal is None:
+            await self._change()
+        raise self._refusal
+
+    async def wait_for(self, epoch: int, version: int, timeout: float = VISIBLE_TIMEOUT) -> bool:  # noqa: ASYNC109
+        """Return once the view is at (`epoch`, `version`) or newer; False when that takes over `timeout` seconds."""
+        try:
+            async with asyncio.timeout(timeout):
+                while self._topology.at < (epoch, version):
+                    await self._change()
+        except TimeoutError:
+            return False
+        return True
+
+    async def refresh(self) -> None:
+        """As `confirm`, for callers that go on with the local copy either way."""
+        await self.confirm()
+
+    async def confirm(self) -> bool:
+        """Fetch a newer view, for at most `REFRESH_TIMEOUT` seconds. A failing peer never makes it raise.
+
+        Returns whether auto-admin responded. The view then includes everything committed before this call.
+        """
+        if self._refreshing is not None:
+            await asyncio.shield(self._refreshing)  # it may have been answered before this call
+        if self._refreshing is None:
+            self._refreshing = asyncio.create_task(self._ask())
+            self._refreshing.add_done_callback(self._refreshed)
+        return await asyncio.shield(self._refreshing)
+
+    # --- changing tables ---
+
+    async def create_table(self, table: Table, record: CatalogRecord | None = None) -> Table:
+        """Create `table`, whose id auto-admin assigns. Returns the catalog's version once this process sees it.
+
+        A new `record` is stored in the same change, except by release 288832b. Raises ApiError: auto-admin's, or
+        `ServiceUnavailable` when none answers.
+        """
+        wire = None if record is None else record_to_wire(record)
+        request = admin_pb2.TableRequest(name=table.name, definition=encode_table(table), record=wire)
+        reply = await self._submit("Admin/CreateTable", request)
+        return table_from_wire(reply.table).table
+
+    async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:
+        """Replace the table's definition by compare-and-set on `schema_version` and, unless 0, the record's version.
+        Raises as `create_table` does, and Conflict if either version has changed.
+        """
+        reply = await self._submit(
+            "Admin/UpdateTable",
+            admin_pb2.TableRequest(
+                name=name,
+                definition=definition,
+                schema_version=schema_version,
+                table_version=table_version,
+            ),
+        )
+        return table_from_wire(reply.table).table
+
+    async def delete_table(self, name: str, table_version: int = 0) -> Table:
+        """Delete the table and return its last description. Raises as `update_table` does."""
+        reply = await self._submit("Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version))
+        return table_from_wire(reply.table).table
+
+    async def change_record(
+        self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
+    ) -> Value | None:
+        """As `RecordClient.change`, and wait until this copy shows the result."""
+        value = await self._records.change(kind, record_id, modify)
+        await self._catch_up(*self._records.visible_at)
+        return value
+
+    async def _submit(self, method: str, request: admin_pb2.TableRequest) -> admin_pb2.TableReply:
+        """Send a change to auto-admin, and wait until this copy shows it."""
+        request.cluster_id = self._cluster_id
+        try:
+            async with asyncio.timeout(CHANGE_TIMEOUT):
+                reply = await self._admin.call(method, request, admin_pb2.TableReply, CHANGE_TIMEOUT)
+        except (NoLeaderError, TimeoutError):
+            _log.warning("no auto-admin answered %s as the leader", method)
+            raise unavailable("No auto-admin answers: tables cannot be changed now, reads and writes go on") from None
+        raise_for_error(reply)
+        await self._catch_up(reply.epoch, reply.version)
+        return reply
+
+    async def _catch_up(self, epoch: int, version: int) -> None:
+        if not (self.watching and await self.wait_for(epoch, version, REFRESH_TIMEOUT)):
+            await self.refresh()
+
+    # --- following ---
+
+    async def _follow(self) -> None:
+        """Watch the auto-admins in turn, forever. Poll storage nodes while none is available."""
+        backoff = BACKOFF_MIN
+        while True:
+            try:
+                if await self._admin.follow("Admin/Watch", self._watch):
+                    backoff = BACKOFF_MIN
+                else:
+                    await self._ask_nodes(REFRESH_TIMEOUT if self._topology.version else COPY_TIMEOUT)
+            except TooOldError as error:
+                self._refuse(error)
+                return
+            await asyncio.sleep(backoff)
+            backoff = min(BACKOFF_MAX, 2 * backoff)
+
+    async def _watch(self, stream: Stream, updates: Updates) -> None:
+        try:
+            await stream.send(self._watch_request(self._topology.version).SerializeToString())
+            async for update in updates:
+                self._stream = stream
+                if not self._take(update):
+                    await stream.send(self._watch_request(0).SerializeToString())
+        finally:
+            self._stream = None
+
+    def _watch_request(self, version: int) -> admin_pb2.WatchRequest:
+        return admin_pb2.WatchRequest(
+            cluster_id=self._cluster_id,
+            epoch=self._topology.epoch,
+            version=version,
+            router=self._record,
+            supported_level=SUPPORTED_LEVEL,
+            region_levels=self.region_levels,
+        )
+
+    def _take(self, update: common_pb2.CatalogUpdate) -> bool:
+        """Apply an update. Returns False if it does not fit this copy, so that the whole catalog is needed."""
+        try:
+            if update.cluster_id == self._cluster_id and (update.epoch, update.version) > self._topology.at:
+                check_level(update.required_level)
+            topology = self._topology.with_update(update_from_wire(update))
+        except TooOldError as error:
+            self._refuse(error)
+            return True
+        except UpdateRefused as error:
+            _log.info("catalog update refused: %s", error)
+            return False
+        except (MsgspecError, ValueError) as error:
+            _log.warning("catalog update is not readable: %s", error)
+            return True
+        if topology is not self._topology:
+            self._topology = topology
+            self._wake()
+        return True
+
+    def _refuse(self, error: TooOldError) -> None:
+        self._refusal = error
+        self._wake()
+
+    def _wake(self) -> None:
+        for future in self._changed:
+            if not future.done():
+                future.set_result(None)
+
+    async def _change(self) -> None:
+        """Return at the next change of the view."""
+        future = asyncio.get_running_loop().create_future()
+        self._changed[future] = None
+        try:
+            await future
+        finally:
+            self._changed.pop(future, None)
+
+    # --- fetching ---
+
+    def _refreshed(self, task: asyncio.Task[bool]) -> None:
+        self._refreshing = None
+        if not task.cancelled() and task.exception() is not None:
+            _log.error("asking for the catalog failed", exc_info=task.exception())
+
+    async def _ask(self) -> bool:
+        answered = await self._ask_leader(REFRESH_TIMEOUT)
+        if not answered and not self._topology.version:
+            await self._ask_nodes(REFRESH_TIMEOUT)
+        return answered
+
+    async def _ask_nodes(self, seconds: float) -> None:
+        """Fetch the copy of every known storage node and keep the newest."""
+        request = node_pb2.CatalogRequest(cluster_id=self._cluster_id).SerializeToString()
+        addresses = {*self._seeds, *(node.address for node in self._topology.nodes.values())}
+
+        async def ask(address: str) -> None:
+            try:
+                answer = await self._transport.call(address, "Node/Catalog", request, seconds)
+                self._take(common_pb2.CatalogUpdate.FromString(answer))
+            except (TransportError, OSError, DecodeError) as error:
+                _log.debug("node %s did not give its catalog: %s", address, error)
+
+        await asyncio.gather(*(ask(address) for address in sorted(addresses)))
+
+    async def _ask_leader(self, seconds: float) -> bool:
+        """Fetch what this copy lacks. Returns whether auto-admin's leader answered within `seconds`."""
+        request = self._watch_request(self._topology.version)
+        try:
+            async with asyncio.timeout(seconds):
+                update = await self._admin.call(
+                    "Admin/Refresh", request, common_pb2.CatalogUpdate, seconds, await_election=False
+                )
+        except (NoLeaderError, TimeoutError):
+            return False
+        self._take(update)
+        return True

@@ -1,0 +1,105 @@
+"""Asks auto-admin's members and all storage nodes for their state: the raw material of `trizone status`.
+
+The command runs a survey itself, or has a router run it. Nodes report their own replicas, and their copies of the
+catalog stand in while auto-admin has no leader, so a survey also works in an outage.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Sequence
+
+import msgspec
+
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2, regions_pb2
+
+PATH = "/trizone/status"
+"""Where a router serves a survey as JSON."""
+REGIONS_PATH = "/trizone/regions"
+"""Where a router serves a survey of its region's replicators."""
+QUICK_PATH = "/trizone/status/quick"
+"""The same as `PATH`, but a node has only `QUICK_ANSWER_S`, so that a frozen one does not delay a live view."""
+ANSWER_S = 2.0
+QUICK_ANSWER_S = 0.3
+
+
+class Survey(msgspec.Struct, frozen=True):
+    """The answers stay serialized, so that a router passes them on without work for each partition."""
+
+    region: str
+    catalog: bytes
+    """The newest CatalogUpdate that any process holds, without its users."""
+    reports: list[bytes]
+    """The Report of each node that answered."""
+    members: dict[str, bytes | None]
+    """By address, each auto-admin's StatusReply without catalog and reports; None if it did not answer."""
+
+
+class ReplicatorSurvey(msgspec.Struct, frozen=True):
+    """`replies` has the regions.StatusReply of each replicator; None for one that did not answer."""
+
+    region: str
+    replies: list[bytes | None]
+
+
+async def survey_replicators(
+    transport: Transport, cluster_id: str, region: str, addresses: Sequence[str]
+) -> ReplicatorSurvey:
+    """Ask a region's replicators for the state of their links."""
+    request = regions_pb2.StatusRequest(cluster_id=cluster_id).SerializeToString()
+    answers = await _call_all(transport, addresses, "Replicator/Status", request)
+    return ReplicatorSurvey(region, [answers.get(address) for address in addresses])
+
+
+async def take_survey(
+    transport: Transport,
+    cluster_id: str,
+    region: str,
+    auto_admins: Sequence[str],
+    seeds: Collection[str],
+    node_answer_s: float = ANSWER_S,
+) -> Survey:
+    """Ask `auto_admins`, the storage nodes at `seeds`, and the other nodes that the catalog names."""
+    to_admin = admin_pb2.StatusRequest(cluster_id=cluster_id).SerializeToString()
+    to_node = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
+    from_admins, from_nodes = await asyncio.gather(
+        _call_all(transport, auto_admins, "Admin/Status", to_admin),
+        _call_all(transport, seeds, "Node/Status", to_node, node_answer_s),
+    )
+    replies = {address: admin_pb2.StatusReply.FromString(answer) for address, answer in from_admins.items()}
+    catalog = _newest(reply.catalog for reply in replies.values())
+    if not any(reply.member.serving for reply in replies.values()):
+        copies = await _call_all(transport, from_nodes, "Node/Catalog", to_node)
+        catalog = _newest([catalog, *map(common_pb2.CatalogUpdate.FromString, copies.values())])
+    answered = {node_pb2.Report.FromString(answer).node.node for answer in from_nodes.values()}
+    others = {node.address for node in catalog.nodes if not node.removed and node.node not in answered} - set(seeds)
+    from_nodes |= await _call_all(transport, others, "Node/Status", to_node, node_answer_s)
+    catalog.ClearField("users")
+    members = {address: _member_only(replies[address]) if address in replies else None for address in auto_admins}
+    return Survey(region, catalog.SerializeToString(), list(from_nodes.values()), members)
+
+
+def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogUpdate:
+    return max(catalogs, key=lambda catalog: (catalog.epoch, catalog.version), default=common_pb2.CatalogUpdate())
+
+
+def _member_only(reply: admin_pb2.StatusReply) -> bytes:
+    return admin_pb2.StatusReply(
+        routers=reply.routers, pid=reply.pid, member=reply.member, loads=reply.loads, archive=reply.archive
+    ).SerializeToString()
+
+
+async def _call_all(
+    transport: Transport, addresses: Collection[str], method: str, message: bytes, answer_s: float = ANSWER_S
+) -> dict[str, bytes]:
+    """The answers by address. An empty answer, which a process of another cluster gives, counts as none."""
+
+    async def call(address: str) -> bytes:
+        try:
+            return await transport.call(address, method, message, answer_s)
+        except (TransportError, OSError):
+            return b""
+
+    answers = await asyncio.gather(*map(call, addresses))
+    return {address: answer for address, answer in zip(addresses, answers, strict=True) if answer}

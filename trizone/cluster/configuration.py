@@ -1,0 +1,171 @@
+"""Loads settings from TOML files and the environment. Later files override earlier ones; variables override all.
+
+The environment variable TRIZONE_LISTEN stands for the setting `listen`, and so on; a list is written with commas.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, get_origin, get_type_hints
+
+import msgspec
+
+from trizone.cluster.runtime.image import START_VARIABLE
+from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
+from trizone.cluster.settings import FORMS, S, Settings, SettingsError, check_settings
+
+PREFIX = "TRIZONE_"
+PARENT_VARIABLE = "TRIZONE_PARENT"
+"""Set by the launcher for its children; no setting."""
+_NO_SETTINGS = (PARENT_VARIABLE, START_VARIABLE)
+
+_ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TCP|UDP)(_\w+)?)$")
+"""Variables that Kubernetes and Docker set for other services, whose names may start with "trizone"."""
+
+
+def read_settings(kind: type[S], paths: Sequence[str], environment: Mapping[str, str]) -> S:
+    """The settings that the files at `paths` and the environment give. Raises SettingsError."""
+    layers = [(path, _table(_content(path), path)) for path in paths]
+    return _settings(kind, [*layers, *_from_environment(kind, environment)])
+
+
+def read_closest_settings(kinds: Sequence[type[S]], paths: Sequence[str], environment: Mapping[str, str]) -> S:
+    """Read settings of an unknown service as the first of `kinds` that knows most of them. Raises SettingsError."""
+    layers = [(path, _table(_content(path), path)) for path in paths]
+    given = ({name for _, layer in layers for name in layer}, set(environment_values(environment)))
+    kind = min(kinds, key=lambda each: [len(names - set(each.__struct_fields__)) for names in given])
+    return _settings(kind, [*layers, *_from_environment(kind, environment)])
+
+
+def parse_settings(kind: type[S], content: bytes, source: str) -> S:
+    """The settings in TOML `content`; `source` names it in errors. Raises SettingsError."""
+    return _settings(kind, [(source, _table(content, source))])
+
+
+def with_values(settings: S, values: Mapping[str, str]) -> S:
+    """Override settings with the `values` that apply to this service. Names are written as in files, values as in the
+    environment. Raises SettingsError, also for a name that no service knows.
+    """
+    every = _names(Settings)
+    for name in values:
+        if name.lower() not in every:
+            raise SettingsError(f"{name} stands for no setting.{suggestion(closest(name, every))}")
+    environment = {PREFIX + name.upper(): value for name, value in values.items()}
+    kind = type(settings)
+    return _settings(kind, [("", msgspec.to_builtins(settings)), *_from_environment(kind, environment)])
+
+
+def _content(path: str) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except OSError as error:
+        raise SettingsError(f"Cannot read the settings file {path}: {error.strerror}.") from error
+
+
+def _table(content: bytes, source: str) -> dict[str, Any]:
+    try:
+        return parse_toml(content)
+    except TextError as error:
+        raise SettingsError(f"{source} is not a TOML file: {str(error).rstrip('.')}.") from error
+
+
+def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
+    """Merge the layers; later ones win."""
+    raw = {name: value for _, layer in layers for name, value in layer.items()}
+    explicit = {name for source, layer in layers if source for name in layer}
+    for follower in ("partitions_per_provisioned_table", "partitions_per_throttled_table"):
+        if "partitions_per_table" in explicit and follower not in explicit:
+            raw[follower] = raw["partitions_per_table"]
+    try:
+        settings = msgspec.convert(raw, kind)
+    except msgspec.ValidationError as error:
+        raise SettingsError(_sentence(kind, str(error), layers)) from error
+    check_settings(settings)
+    return settings
+
+
+# --- the environment ---
+
+
+def _from_environment(kind: type[S], environment: Mapping[str, str]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """A layer for each variable that sets something of `kind`.
+
+    Variables of other services are ignored, since services often share an environment. Raises SettingsError for a
+    variable that no service knows.
+    """
+    own = get_type_hints(kind, include_extras=True)
+    for name, text in environment_values(environment).items():
+        if name in own:
+            variable = PREFIX + name.upper()
+            yield f"The environment variable {variable}", {name: _value(text, own[name], variable)}
+
+
+def environment_values(environment: Mapping[str, str]) -> dict[str, str]:
+    """The values that the environment gives, by the name of their setting. Raises SettingsError."""
+    every, values = _names(Settings), {}
+    for variable in sorted(environment):
+        if not variable.startswith(PREFIX) or variable in _NO_SETTINGS or _ServiceLink.search(variable):
+            continue
+        name = variable.removeprefix(PREFIX).lower()
+        if name not in every:
+            meant = closest(name, every)
+            hint = suggestion(meant and PREFIX + meant.upper())
+            raise SettingsError(f"The environment variable {variable} stands for no setting.{hint}")
+        values[name] = environment[variable]
+    return values
+
+
+def _names(kind: type[Settings]) -> set[str]:
+    """The setting names of a class and its subclasses."""
+    return set(kind.__struct_fields__).union(*(_names(child) for child in kind.__subclasses__()))
+
+
+def _value(text: str, hint: Any, variable: str) -> Any:
+    """A variable's text as a setting of type `hint`, still to be validated with the others."""
+    if get_origin(hint) is tuple:
+        return [part.strip() for part in text.split(",") if part.strip()]
+    try:
+        return msgspec.to_builtins(msgspec.convert(text, hint, strict=False))
+    except msgspec.ValidationError as error:
+        raise SettingsError(
+            f"The environment variable {variable} has a wrong value: {problem_text(str(error))}."
+        ) from error
+
+
+# --- errors ---
+
+
+def _sentence(kind: type[Settings], problem: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
+    """msgspec's "Expected `int`, got `str` - at `$.name`" as one sentence that names the source."""
+    problem, _, place = problem.partition(" - at ")
+    member = re.split(r"[.\[]", place.strip("`").removeprefix("$").removeprefix("."))[0]
+    if problem.startswith("Object contains unknown field "):
+        name = problem.removeprefix("Object contains unknown field ").strip("`")
+        hint = suggestion(closest(name, kind.__struct_fields__))
+        if name in _names(Settings):
+            hint = " It is a setting of another service."
+        return f"{_source(name, layers)} has a setting that does not exist: {name}.{hint}"
+    if problem.startswith("Object missing required field "):
+        name = problem.removeprefix("Object missing required field ").strip("`")
+        files = [source for source, _ in layers if not source.startswith("The environment")]
+        if not files:
+            return f"The setting {name} is missing: give it in a file with --config, or as {PREFIX}{name.upper()}."
+        return f"{' and '.join(files)} {'lack' if len(files) > 1 else 'lacks'} the setting {name}."
+    source = _source(member, layers)
+    of = "" if source.startswith("The environment variable") else f" for {member}"
+    hint = " Put it in quotes." if problem == "Expected `str`, got `int`" else ""
+    return f"{source} has a wrong value{of}: {problem_text(problem)}.{hint}"
+
+
+def _source(name: str, layers: Sequence[tuple[str, dict[str, Any]]]) -> str:
+    """Where the value of a setting came from."""
+    return next((source for source, layer in reversed(layers) if name in layer), "")
+
+
+def problem_text(problem: str) -> str:
+    """msgspec's message as part of a sentence, with a description in place of each pattern."""
+    for pattern, form in FORMS.items():
+        problem = problem.replace(f"`str` matching regex {pattern!r}", form)
+    return f"{problem[0].lower()}{problem[1:].replace('`', '')}"

@@ -1,0 +1,98 @@
+"""Follows the fault controller in each router, storage node and replicator. Without the controller, no fault holds."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.faults import messages
+from trizone.cluster.faults.messages import AddFault, ClearFaults, CountHit, FaultState, ListFaults, NodeLocation
+from trizone.cluster.faults.model import FaultError, FaultStatus
+from trizone.cluster.faults.network import GatedTransport
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.access import REPLICATOR, ROUTER
+from trizone.cluster.settings import ReplicatorSettings, RouterSettings, StorageNodeSettings
+
+RECONNECT_SECONDS: Final = 0.25
+START_SECONDS: Final = 2.0
+
+
+class FaultAgent:
+    """The process uses `transport` for everything else; the agent's own connection bypasses the faults."""
+
+    def __init__(
+        self, settings: RouterSettings | StorageNodeSettings | ReplicatorSettings, transport: Transport
+    ) -> None:
+        location = NodeLocation()
+        if isinstance(settings, StorageNodeSettings):
+            location = NodeLocation(settings.name, settings.zone)
+        self.allowed = settings.faults == "on" and bool(settings.auto_admins)
+        self._name = location.name or (ROUTER if isinstance(settings, RouterSettings) else REPLICATOR)
+        self._cluster_id = settings.cluster_id
+        self._controller = min(settings.auto_admins, default="")
+        self._direct = transport
+        self._gated = GatedTransport(transport, location)
+        self.transport: Transport = self._gated if self.allowed else transport
+        self._state = FaultState()
+        self._listener: Callable[[FaultState], Awaitable[None]] | None = None
+        self._tried = asyncio.Event()
+        self._tasks = Tasks()
+
+    async def start(self, listener: Callable[[FaultState], Awaitable[None]] | None = None) -> None:
+        """Follow the controller; returns after the first attempt. `listener` puts each state into effect."""
+        if self.allowed:
+            self._listener = listener
+            self._tasks.repeating("fault_agent", self._follow, lambda: RECONNECT_SECONDS)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._tried.wait(), START_SECONDS)
+
+    async def stop(self) -> None:
+        """Stop following."""
+        await self._tasks.stop()
+
+    async def command(
+        self, action: AddFault | ListFaults | ClearFaults | CountHit, seconds: float
+    ) -> list[FaultStatus]:
+        """The controller's answer. Raises FaultError."""
+        message = msgspec.json.encode(messages.FaultCommand(self._cluster_id, action))
+        try:
+            answer = await self._direct.call(self._controller, messages.COMMAND, message, seconds)
+        except TransportError:
+            raise FaultError(
+                f'The auto-admin at {self._controller} keeps the faults, and it is down or has faults = "off".'
+            ) from None
+        reply = msgspec.json.decode(answer, type=messages.FaultReply)
+        if reply.error:
+            raise FaultError(reply.error)
+        return reply.faults
+
+    async def _follow(self) -> None:
+        """Apply the controller's faults, and end them when the connection ends."""
+        try:
+            await self._watch()
+        except TransportError:
+            pass
+        except Exception:
+            await self._apply(FaultState())
+            raise
+        await self._apply(FaultState())
+
+    async def _watch(self) -> None:
+        with closing(await self._direct.open_stream(self._controller, messages.WATCH)) as stream:
+            await stream.send(msgspec.json.encode(messages.AgentHello(self._cluster_id, self._name)))
+            while (message := await stream.receive()) is not None:
+                await self._apply(msgspec.json.decode(message, type=FaultState))
+                await stream.send(b"%d" % self._state.version)
+
+    async def _apply(self, state: FaultState) -> None:
+        before, self._state = self._state, state
+        if state != before:
+            self._gated.apply(state)
+            if self._listener is not None:
+                await self._listener(state)
+        self._tried.set()

@@ -1,0 +1,125 @@
+"""The description of a fault. The Python API, the command line, scenario files and the HTTP route all use it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Annotated, Any, Final, Literal, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+from trizone.cluster.runtime.text_files import closest, suggestion
+
+PATH: Final = "/trizone/faults"
+
+_Name = Annotated[str, Meta(min_length=1, max_length=4096)]
+_Count = Annotated[int, Meta(ge=1, le=10**9)]
+
+
+class FaultError(ValueError):
+    """A fault cannot be set, listed or cleared. The text is one sentence for the user."""
+
+
+class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A fault of one of the `KINDS`. It ends after `next` requests or `seconds`, whichever comes first."""
+
+    kind: str
+    table: _Name | None = None
+    index: _Name | None = None
+    operation: _Name | None = None
+    key: Annotated[dict[_Name, _Name | int | float], Meta(min_length=1, max_length=2)] | None = None
+    """Values of the table's key attributes. Numbers may be texts, and binary values are in base64."""
+    reason: _Name | None = None
+    items: _Count | None = None
+    delay: Annotated[float, Meta(gt=0, le=600)] | None = None
+    lag: Annotated[float, Meta(gt=0, le=3600)] | None = None
+    node: _Name | None = None
+    zone: _Name | None = None
+    direction: Literal["both", "in", "out"] | None = None
+    next: _Count | None = None
+    seconds: Annotated[float, Meta(gt=0, le=10**8)] | None = None
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """The options that are set."""
+        fields = msgspec.structs.asdict(self)
+        return {name: value for name, value in fields.items() if value is not None and name != "kind"}
+
+    def __str__(self) -> str:
+        shown = (f"{name}={each:g}" if type(each) is float else f"{name}={each}" for name, each in self.options.items())
+        return " ".join((self.kind, *shown))
+
+
+class FaultStatus(msgspec.Struct, frozen=True):
+    """A fault that was set. `hits` counts the affected requests, for the kinds that take `next`."""
+
+    id: int
+    fault: Fault
+    active: bool = True
+    hits: int = 0
+    seconds_left: float | None = None
+
+
+class FaultKind(NamedTuple):
+    """A kind's effect and options. One without `seconds` is an event, which is over once it has happened."""
+
+    summary: str
+    optional: tuple[str, ...] = ()
+    required: tuple[str, ...] = ()
+
+
+_TIMED = ("seconds",)
+_REQUESTS = ("table", "operation", "key", "next", *_TIMED)
+
+KINDS: Final[Mapping[str, FaultKind]] = {
+    "throttle": FaultKind("throttle requests", (*_REQUESTS, "reason", "index")),
+    "unprocessed": FaultKind("leave part of a batch unprocessed", (*_REQUESTS, "items")),
+    "conflict": FaultKind("answer as if a transaction had locked the item", _REQUESTS),
+    "internal-error": FaultKind("answer with InternalServerError", _REQUESTS),
+    "lost-reply": FaultKind("apply a write, then close the connection without a reply", _REQUESTS),
+    "slow": FaultKind("delay replies", _REQUESTS, ("delay",)),
+    "expired-iterator": FaultKind("expire a stream reader's iterator", ("table", "next", *_TIMED)),
+    "stale-reads": FaultKind("make eventually consistent reads lag", ("table", *_TIMED), ("lag",)),
+    "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
+    "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
+    "kill": FaultKind("kill a storage node and keep it down", _TIMED, ("node",)),
+    "freeze": FaultKind("suspend a storage node and leave its connections open", _TIMED, ("node",)),
+    "restart": FaultKind("start a storage node, after killing it if it runs", (), ("node",)),
+    "cut-zone": FaultKind("cut a zone off the network", ("direction", *_TIMED), ("zone",)),
+    "disk-full": FaultKind("treat the disk of one storage node, or of all, as full", ("node", *_TIMED)),
+    "lose-region": FaultKind("make the region unreachable for clients and other regions", _TIMED),
+    "cut-region": FaultKind("stop replication to and from the region, which keeps serving clients", _TIMED),
+}
+REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" in kind.optional)
+REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
+
+
+def fault_from(fields: object) -> Fault:
+    """The fault that a JSON object or TOML table describes. Raises FaultError."""
+    if not isinstance(fields, dict) or not isinstance(name := fields.get("kind"), str):
+        raise FaultError(f"A fault needs a kind; the kinds are {', '.join(KINDS)}.")
+    check_known("fault", name, KINDS)
+    kind = KINDS[name]
+    known = (*kind.required, *kind.optional)
+    given = {option for option, value in fields.items() if value is not None} - {"kind"}
+    if unknown := given.difference(known):
+        raise FaultError(f"The fault {name} has no option {min(unknown)!r}; its options are {', '.join(known)}.")
+    if missing := set(kind.required) - given:
+        raise FaultError(f"The fault {name} needs a {min(missing)}.")
+    if (narrower := given & {"key", "index"}) and "table" not in given:
+        raise FaultError(f"The option {min(narrower)} needs a table.")
+    try:
+        return msgspec.convert(fields, Fault)
+    except msgspec.ValidationError as error:
+        raise FaultError(f"The fault {name} has a wrong value: {str(error).replace('$.', '')}.") from None
+
+
+def check_known(noun: str, name: str, known: Iterable[str]) -> None:
+    """Raises FaultError unless `name` is among the `known` names."""
+    names = sorted(known)
+    if name in names:
+        return
+    if 0 < len(names) <= 20:
+        plural = "indexes" if noun == "index" else f"{noun}s"
+        raise FaultError(f"There is no {noun} {name!r}; the {plural} are {', '.join(names)}.")
+    raise FaultError(f"There is no {noun} {name!r}.{suggestion(closest(name, names))}")

@@ -1,0 +1,151 @@
+"""Enforces `cluster.security.access` in gRPC: connection credentials, and an authorization check on every call."""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+# Silence gRPC's core on stderr; this module reports those failures as errors.
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+
+import grpc
+from grpc import aio
+
+from trizone.cluster.security.access import PROOF_KEY, REGIONS, may_call, proof, proves, roles_named, server_name
+from trizone.cluster.settings import ReplicatorSettings, Settings
+
+if TYPE_CHECKING:
+    from trizone.cluster.security.tls import Material, TlsCredentials
+
+TOLD_MAX = 1_000
+"""The maximum number of logged rejections, so that an attacker cannot fill the disk."""
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Security:
+    """A process's credentials, and those that it requires of callers. If empty, it accepts every caller."""
+
+    join_token: str = ""
+    credentials: TlsCredentials | None = None
+    regions_token: str = ""
+
+    def token_for(self, method: str) -> str:
+        """The secret that a call of the method proves; empty for none."""
+        return self.regions_token or self.join_token if method.startswith(REGIONS) else self.join_token
+
+
+def security_of(settings: Settings, role: str, wall: Callable[[], float]) -> Security:
+    """The configured security for a process of this role. `wall` returns Unix time. Raises TlsError."""
+    regions_token = settings.regions_token if isinstance(settings, ReplicatorSettings) else ""
+    if not settings.tls_certificate:
+        return Security(settings.join_token, regions_token=regions_token)
+    from trizone.cluster.security.tls import TlsCredentials, TlsFiles  # a slow and large import
+
+    files = TlsFiles(settings.tls_certificate, settings.tls_key, settings.tls_authorities)
+    return Security(settings.join_token, TlsCredentials(files, role, settings.cluster_id, wall), regions_token)
+
+
+def server_credentials(credentials: TlsCredentials) -> grpc.ServerCredentials:
+    """Credentials that check the files for changes at each handshake and require a client certificate."""
+    shown = [0]
+
+    def configuration() -> grpc.ServerCertificateConfiguration | None:
+        material = credentials.refresh()
+        if material.serial == shown[0]:
+            return None  # keep the current certificate
+        shown[0] = material.serial
+        return _configuration(material)
+
+    first = credentials.material
+    shown[0] = first.serial
+    fetch: Any = configuration  # grpc's stubs do not know that it may return None
+    return grpc.dynamic_ssl_server_credentials(_configuration(first), fetch, require_client_authentication=True)
+
+
+def _configuration(material: Material) -> grpc.ServerCertificateConfiguration:
+    return grpc.ssl_server_certificate_configuration([(material.key, material.certificate)], material.authorities)
+
+
+def secure_channel(
+    address: str, name: str, credentials: TlsCredentials, options: Iterable[tuple[str, Any]]
+) -> aio.Channel:
+    """A channel that accepts only a server whose certificate has this name."""
+    material = credentials.material
+    return aio.secure_channel(
+        address,
+        grpc.ssl_channel_credentials(material.authorities, material.key, material.certificate),
+        options=[*options, ("grpc.ssl_target_name_override", name)],
+    )
+
+
+class CallerCredentials:
+    """The credentials that a process attaches to outgoing calls."""
+
+    def __init__(self, security: Security) -> None:
+        self._security = security
+        self._told: set[tuple[str, str]] = set()
+
+    def metadata(self, method: str) -> tuple[tuple[str, str], ...] | None:
+        """The proof of the join token, if there is one."""
+        token = self._security.token_for(method)
+        return ((PROOF_KEY, proof(token, method)),) if token else None
+
+    def expected_name(self, method: str) -> str:
+        """The name that the server's certificate must have; empty without TLS."""
+        credentials = self._security.credentials
+        return "" if credentials is None else server_name(method, credentials.cluster_id)
+
+    def failed(self, address: str, code: grpc.StatusCode, details: str) -> None:
+        """Log that a peer rejected this process or failed verification. Logs once, since retries will fail too."""
+        refused = code in (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED)
+        reason = (
+            details if refused else "no TLS handshake: it hangs, lacks TLS, or has another authority, role or cluster"
+        )
+        if not refused and not (self._security.credentials and "handshake" in details.lower()):
+            return
+        if (address, reason) not in self._told and len(self._told) < TOLD_MAX:
+            self._told.add((address, reason))
+            _log.error("%s cannot be called: %s", address, reason)
+
+
+class Gate:
+    """Authorizes incoming calls."""
+
+    def __init__(self, security: Security) -> None:
+        self._security = security
+        self._told: set[tuple[str, str]] = set()
+        self.refused = 0
+        """The number of rejected calls."""
+
+    def knows_token(self, details: grpc.HandlerCallDetails) -> bool:
+        """Whether the caller proves the join token. Checked before its message is read."""
+        method = details.method.removeprefix("/")
+        token = self._security.token_for(method)
+        if not token:
+            return True
+        return proves(dict(details.invocation_metadata or ()).get(PROOF_KEY), token, method)
+
+    def lets_in(self, method: str, context: aio.ServicerContext[bytes, bytes]) -> bool:
+        """Whether the caller's certificate authorizes this method."""
+        credentials = self._security.credentials
+        if credentials is None:
+            return True
+        names = context.auth_context().get("x509_subject_alternative_name", ())
+        roles = roles_named((name.decode("utf-8", "replace") for name in names), credentials.cluster_id, method)
+        return any(may_call(role, method) for role in roles)
+
+    async def refuse(self, method: str, context: aio.ServicerContext[bytes, bytes], *, known: bool) -> None:
+        """Reject a call. `known` means that the caller has the token but the wrong role."""
+        self.refused += 1
+        reason = f"its certificate does not allow it to call {method}" if known else "it has not the join token"
+        peer = context.peer().rpartition(":")[0]
+        if (peer, reason) not in self._told and len(self._told) < TOLD_MAX:
+            self._told.add((peer, reason))
+            _log.warning("a call from %s is refused: %s", peer, reason)
+        code = grpc.StatusCode.PERMISSION_DENIED if known else grpc.StatusCode.UNAUTHENTICATED
+        await context.abort(code, reason)

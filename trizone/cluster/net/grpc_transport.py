@@ -1,0 +1,458 @@
+"""The transport between real processes: grpc.aio with generic handlers that pass raw bytes.
+
+Each stream message has a fixed CPU cost, so callers batch. No wait outlives the peer: a refused connection and a killed
+process fail immediately, and keepalive detects an unresponsive machine.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Coroutine
+from functools import partial
+from typing import Any, TypeAlias
+from weakref import WeakSet
+
+from trizone.cluster.net.grpc_security import CallerCredentials, Gate, Security, secure_channel, server_credentials  # isort: split
+
+# Imported first: it must silence gRPC's core before that is loaded.
+import grpc
+from grpc import aio
+
+from trizone.cluster.net.listener import bind_failure
+from trizone.cluster.net.local_streams import LocalServer, LocalStream, connect
+from trizone.cluster.net.transport import (
+    CutOffError,
+    Handlers,
+    Server,
+    Stream,
+    StreamHandler,
+    TransportError,
+    UnaryHandler,
+)
+from trizone.cluster.runtime.tasks import Tasks
+
+MESSAGE_BYTES_MAX = 32 << 20
+CONNECT_SECONDS = 2.0  # how long opening a stream may take
+STOP_SECONDS = 1.0  # how long handlers may go on when the server stops
+ACCEPTED = ("trizone-stream", "accepted")
+"""The server's initial metadata on an accepted stream. It distinguishes an open stream from a rejected call."""
+LOCAL = ".Local"
+"""Suffix of a stream's method name: requests a ticket to open that stream over a Unix socket."""
+URGENT = ("Peer/Control",)
+"""Methods with a TCP connection of their own, so that their messages never queue behind data."""
+LOOPBACK = ("127.", "localhost:")
+RELOAD_SECONDS = 1.0  # how often certificate files are checked
+RETIRE_SECONDS = 5.0  # grace period for calls that use an older certificate
+KEEPALIVE_MS = 3_000  # pause before a silent peer is probed, and how long the probe may take
+
+_UNREACHABLE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+_COMMON_OPTIONS: list[tuple[str, int]] = [
+    ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
+    ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
+    ("grpc.keepalive_time_ms", KEEPALIVE_MS),
+    ("grpc.keepalive_timeout_ms", KEEPALIVE_MS),
+    ("grpc.keepalive_permit_without_calls", 1),
+    ("grpc.http2.max_pings_without_data", 0),
+]
+_CHANNEL_OPTIONS = [
+    *_COMMON_OPTIONS,
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.enable_retries", 0),
+    ("grpc.service_config_disable_resolution", 1),
+    ("grpc.initial_reconnect_backoff_ms", 100),  # gRPC raises any lower value to this one
+    ("grpc.min_reconnect_backoff_ms", 1_000),  # in spite of its name: how long one attempt to connect may take
+    ("grpc.max_reconnect_backoff_ms", 200),
+    ("grpc.use_local_subchannel_pool", 1),
+    ("grpc.dns_min_time_between_resolutions_ms", 500),  # a restarted container has a new address
+]
+_SERVER_OPTIONS = [
+    *_COMMON_OPTIONS,
+    ("grpc.so_reuseport", 0),
+    ("grpc.http2.min_ping_interval_without_data_ms", 500),
+    ("grpc.http2.max_ping_strikes", 0),
+]
+
+_Call: TypeAlias = "aio.StreamStreamCall[bytes, bytes]"
+
+_log = logging.getLogger(__name__)
+
+
+def _cancelled_by_caller() -> bool:
+    """Whether a CancelledError is meant for the running task; grpc also raises it when the other side ends a call."""
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
+
+
+class _ClientStream:
+    """The caller's end of a stream."""
+
+    def __init__(self, call: aio.StreamStreamCall[bytes, bytes], address: str) -> None:
+        self._call = call
+        self._address = address
+        self._turn = asyncio.Lock()  # grpc takes one write at a time
+
+    async def send(self, message: bytes) -> None:
+        try:
+            async with self._turn:
+                await self._call.write(message)
+        except (aio.AioRpcError, aio.UsageError, asyncio.InvalidStateError) as error:
+            raise TransportError(f"the stream to {self._address} is broken") from error
+        except asyncio.CancelledError:
+            if _cancelled_by_caller():
+                raise
+            raise TransportError(f"the stream to {self._address} is closed") from None
+
+    def send_at_once(self, _: bytes) -> bool:
+        return False  # gRPC has no synchronous write
+
+    async def receive(self) -> bytes | None:
+        try:
+            message = await self._call.read()
+        except (aio.AioRpcError, aio.UsageError, asyncio.InvalidStateError):
+            return None
+        except asyncio.CancelledError:
+            if _cancelled_by_caller():
+                raise
+            return None
+        return message if isinstance(message, bytes) else None
+
+    def close(self) -> None:
+        self._call.cancel()
+
+
+class _ServerStream:
+    """The server's end of a stream. `ended` is done once either side has closed it."""
+
+    def __init__(self, context: aio.ServicerContext[bytes, bytes]) -> None:
+        self._context = context
+        self._turn = asyncio.Lock()
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    async def send(self, message: bytes) -> None:
+        if self.ended.done():
+            raise TransportError("the stream is closed")
+        try:
+            async with self._turn:
+                await self._context.write(message)
+        except asyncio.CancelledError:
+            if _cancelled_by_caller():
+                raise
+            raise TransportError("the stream is closed") from None
+        except Exception as error:
+            raise TransportError("the stream is broken") from error
+
+    def send_at_once(self, _: bytes) -> bool:
+        return False  # gRPC has no synchronous write
+
+    async def receive(self) -> bytes | None:
+        if self.ended.done():
+            return None
+        try:
+            message = await self._context.read()
+        except asyncio.CancelledError:
+            if _cancelled_by_caller():
+                raise
+            return None
+        except Exception:
+            return None
+        return message if isinstance(message, bytes) else None
+
+    def close(self) -> None:
+        if not self.ended.done():
+            self.ended.set_result(None)
+
+
+class _Running:
+    """The running handlers. Each has its own task, because grpc cancels its tasks when a caller disconnects, and a
+    handler must not be interrupted in the middle of a change.
+    """
+
+    def __init__(self) -> None:
+        self._tasks: set[asyncio.Task[Any]] = set()
+
+    def start(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def finish(self, seconds: float) -> None:
+        """Wait for all of them, and cancel those that take longer."""
+        if self._tasks:
+            await asyncio.wait(set(self._tasks), timeout=seconds)
+        for task in set(self._tasks):
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+class _Service(grpc.GenericRpcHandler):  # type: ignore[type-arg]
+    """Finds the handler of a method."""
+
+    def __init__(self, handlers: Handlers, gate: Gate) -> None:
+        self.running = _Running()
+        self.address = ""
+        self.local = LocalServer(self._serve_local)
+        self._gate = gate
+        self._handlers = handlers
+        self.streams: set[_ServerStream | LocalStream] = set()
+        self._methods: dict[str, Any] = {
+            f"/{method}": grpc.unary_unary_rpc_method_handler(self._unary(method, handler))
+            for method, handler in handlers.unary.items()
+        }
+        for method, handler in handlers.streams.items():
+            self._methods[f"/{method}"] = grpc.stream_stream_rpc_method_handler(self._stream(method, handler))
+            offer = self._unary(method, partial(self._offer, method))
+            self._methods[f"/{method}{LOCAL}"] = grpc.unary_unary_rpc_method_handler(offer)
+        self._refusing: grpc.RpcMethodHandler[bytes, bytes] = grpc.stream_stream_rpc_method_handler(self._refuse)
+
+    async def _refuse(self, _: object, context: aio.ServicerContext[bytes, bytes]) -> None:
+        """Reject any call of an unauthenticated peer. It is a stream handler, so no message is read."""
+        await self._gate.refuse("", context, known=False)
+
+    def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler[bytes, bytes] | None:
+        if not self._gate.knows_token(details):
+            return self._refusing
+        found: grpc.RpcMethodHandler[bytes, bytes] | None = self._methods.get(details.method)
+        return found
+
+    async def _offer(self, method: str, called: bytes) -> bytes:
+        """A ticket for a local stream. A caller that dialled another address gets none, so that the stream does not
+        bypass the proxy at that address.
+        """
+        return self.local.offer(method) if called == self.address.encode() else b""
+
+    def _serve_local(self, method: str, stream: LocalStream) -> None:
+        self.streams.add(stream)
+
+        def ended(_: object) -> None:
+            stream.close()
+            self.streams.discard(stream)
+
+        self.running.start(_guarded(method, self._handlers.streams[method], stream)).add_done_callback(ended)
+
+    def _unary(self, method: str, handler: UnaryHandler) -> Any:
+        async def serve(message: bytes, context: aio.ServicerContext[bytes, bytes]) -> bytes:
+            if not self._gate.lets_in(method, context):
+                await self._gate.refuse(method, context, known=True)
+            task = self.running.start(_guarded(method, handler, message))
+            answer = await asyncio.shield(task)
+            if answer is None:
+                await context.abort(grpc.StatusCode.INTERNAL, "the handler failed")
+            return answer  # type: ignore[no-any-return]
+
+        return serve
+
+    def _stream(self, method: str, handler: StreamHandler) -> Any:
+        async def serve(_: object, context: aio.ServicerContext[bytes, bytes]) -> None:
+            if not self._gate.lets_in(method, context):
+                await self._gate.refuse(method, context, known=True)
+            await context.send_initial_metadata((ACCEPTED,))
+            stream = _ServerStream(context)
+            self.streams.add(stream)
+            task = self.running.start(_guarded(method, handler, stream))
+            task.add_done_callback(lambda _: stream.close())
+            try:
+                await stream.ended
+            finally:
+                stream.close()
+                self.streams.discard(stream)
+
+        return serve
+
+
+async def _guarded(method: str, handler: Callable[[Any], Awaitable[Any]], argument: object) -> Any:
+    """The handler's answer, or None after logging why it failed."""
+    try:
+        return await handler(argument)
+    except CutOffError:
+        return None
+    except Exception:
+        _log.exception("the handler of %s failed", method)
+        return None
+
+
+class _GrpcServer:
+    """A listening server."""
+
+    def __init__(self, server: aio.Server, service: _Service, address: str, serving: set[_GrpcServer]) -> None:
+        self._server = server
+        self._service = service
+        self._address = address
+        self._serving = serving
+        serving.add(self)
+
+    @property
+    def address(self) -> str:
+        return self._address
+
+    async def stop(self) -> None:
+        self._serving.discard(self)
+        self._service.local.stop()
+        for stream in set(self._service.streams):
+            stream.close()
+        await self._server.stop(0)
+        await self._service.running.finish(STOP_SECONDS)
+
+
+class _Connection:
+    """A channel and its streams. Closing a grpc channel does not end streams that no task awaits."""
+
+    def __init__(self, channel: aio.Channel) -> None:
+        self.channel = channel
+        self._streams: set[_Call] = set()
+
+    def open_stream(self, method: str, metadata: tuple[tuple[str, str], ...] | None) -> _Call:
+        call: _Call = self.channel.stream_stream(f"/{method}", None, None)(None, metadata=metadata)
+        self._streams.add(call)
+        call.add_done_callback(self._streams.discard)
+        return call
+
+    async def close(self, grace: float) -> None:
+        """End all calls that still run after `grace` seconds."""
+        if self._streams and grace:
+            await asyncio.sleep(grace)
+        for call in list(self._streams):
+            call.cancel()
+        await self.channel.close(grace or None)
+
+
+class GrpcTransport:
+    """Serves and calls over TCP.
+
+    Connections open lazily, one per address and, with TLS, per expected server role. Streams within a machine bypass
+    gRPC, except with TLS, which encrypts all traffic.
+    """
+
+    def __init__(self, security: Security | None = None, *, local_streams: bool = True) -> None:
+        """Without `security`, the transport sends no credentials and accepts every caller."""
+        self._security = security or Security()
+        self._local_streams = local_streams and self._security.credentials is None
+        self._opened: WeakSet[LocalStream] = WeakSet()
+        self._caller = CallerCredentials(self._security)
+        self._connections: dict[tuple[str, str, bool], _Connection] = {}
+        self._serving: set[_GrpcServer] = set()
+        self._reloading: asyncio.Task[None] | None = None
+        self._retiring = _Running()
+
+    async def serve(self, address: str, handlers: Handlers) -> Server:
+        """Listen on "host:port"; port 0 picks a free one. Raises OSError when the port is taken."""
+        service = _Service(handlers, Gate(self._security))
+        server = aio.server(options=_SERVER_OPTIONS)
+        server.add_generic_rpc_handlers((service,))
+        credentials = self._security.credentials
+        try:
+            if credentials is None:
+                port = server.add_insecure_port(address)
+            else:
+                port = server.add_secure_port(address, server_credentials(credentials))
+        except RuntimeError:
+            port = 0
+        if port == 0:
+            raise await bind_failure(address)
+        await server.start()
+        service.address = f"{address.rpartition(':')[0]}:{port}"
+        if self._local_streams:
+            await service.local.start()
+        return _GrpcServer(server, service, service.address, self._serving)
+
+    async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
+        """One request and its answer. Raises TransportError."""
+        try:
+            start = self._connection(address, method).channel.unary_unary(f"/{method}", None, None)
+            answer: bytes | None = await start(message, timeout=timeout, metadata=self._caller.metadata(method))
+        except (aio.AioRpcError, aio.UsageError) as error:
+            if isinstance(error, aio.AioRpcError):
+                self._caller.failed(address, error.code(), error.details() or "")
+            raise TransportError(f"{method} at {address} failed: {_reason(error)}") from error
+        except asyncio.CancelledError:
+            if _cancelled_by_caller():
+                raise
+            raise TransportError(f"{method} at {address} was cut off") from None
+        if answer is None:  # on an overloaded machine, gRPC can report success and deliver no message
+            raise TransportError(f"{method} at {address} ended without a reply")
+        return answer
+
+    async def open_stream(self, address: str, method: str) -> Stream:
+        """Open a stream; returns when the peer has accepted it. Raises TransportError."""
+        if self._local_streams and address.startswith(LOOPBACK):
+            local = await connect(await self._offered(address, method))
+            if local is not None:
+                self._opened.add(local)
+                return local
+        try:
+            call = self._connection(address, method).open_stream(method, self._caller.metadata(method))
+        except aio.UsageError as error:
+            raise TransportError(f"cannot open a stream to {address}: {_reason(error)}") from error
+        try:
+            async with asyncio.timeout(CONNECT_SECONDS):
+                accepted = ACCEPTED[0] in (await call.initial_metadata() or ())
+        except TimeoutError:
+            call.cancel()
+            raise TransportError(f"{address} did not accept a stream within {CONNECT_SECONDS:g} s") from None
+        except asyncio.CancelledError:
+            call.cancel()
+            raise
+        if not accepted:  # the call is over, or will be in a moment; its status says why
+            self._caller.failed(address, await call.code(), await call.details() or "")
+            raise TransportError(f"cannot open a stream to {address}: {await call.details()}")
+        return _ClientStream(call, address)
+
+    async def _offered(self, address: str, method: str) -> bytes:
+        """A ticket for a local stream, if one is possible. Raises TransportError if the peer is unreachable."""
+        try:
+            return await self.call(address, method + LOCAL, address.encode(), CONNECT_SECONDS)
+        except TransportError as error:
+            cause = error.__cause__
+            if isinstance(cause, aio.AioRpcError) and cause.code() not in _UNREACHABLE:
+                return b""  # the peer rejects us or has no local streams; the gRPC stream will show which
+            raise
+
+    async def close(self) -> None:
+        """End every stream and connection that this end opened, and servers that a failure left running."""
+        for stream in list(self._opened):
+            stream.close()
+        if self._reloading is not None:
+            self._reloading.cancel()
+        for server in list(self._serving):
+            await server.stop()
+        connections = list(self._connections.values())
+        self._connections.clear()
+        for connection in connections:
+            await connection.close(0)
+        await self._retiring.finish(0)
+
+    def _connection(self, address: str, method: str) -> _Connection:
+        name = self._caller.expected_name(method)
+        key = (address, name, method in URGENT)
+        connection = self._connections.get(key)
+        if connection is None:
+            credentials = self._security.credentials
+            if credentials is None:
+                channel = aio.insecure_channel(address, options=_CHANNEL_OPTIONS)
+            else:
+                channel = secure_channel(address, name, credentials, _CHANNEL_OPTIONS)
+                if self._reloading is None:
+                    self._reloading = Tasks().restarting("peer_certificates", self._reload)
+            connection = self._connections[key] = _Connection(channel)
+        return connection
+
+    async def _reload(self) -> None:
+        """Reconnect to all peers when the certificates change, to retire the old ones quickly."""
+        credentials = self._security.credentials
+        assert credentials is not None
+        serial = credentials.material.serial
+        while True:
+            await asyncio.sleep(RELOAD_SECONDS)
+            material = credentials.refresh()
+            if material.serial != serial:
+                serial = material.serial
+                old = list(self._connections.values())
+                self._connections.clear()
+                for connection in old:
+                    self._retiring.start(connection.close(RETIRE_SECONDS))
+
+
+def _reason(error: BaseException) -> str:
+    """The short text of an error of grpc."""
+    return (error.details() or error.code().name) if isinstance(error, aio.AioRpcError) else str(error)

@@ -1,0 +1,135 @@
+"""A request to a partition, as submitted to the executor."""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+import msgspec
+
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
+
+
+class PlainPut(msgspec.Struct, frozen=True):
+    """A `Put` without a condition or return values. A group sends only these fields, so it needs no message."""
+
+    key: bytes
+    item: bytes
+    size: int
+
+    def message(self) -> storage_pb2.Put:
+        """The equivalent message."""
+        return storage_pb2.Put(key=self.key, item=self.item, size=self.size)
+
+
+NodeOperation: TypeAlias = (
+    storage_pb2.Get
+    | PlainPut
+    | storage_pb2.Put
+    | storage_pb2.Update
+    | storage_pb2.Delete
+    | storage_pb2.Query
+    | storage_pb2.Statistics
+    | storage_pb2.IndexWrite
+    | storage_pb2.ReadStream
+    | storage_pb2.Writes
+    | storage_pb2.Prepare
+    | storage_pb2.Finish
+    | storage_pb2.TransactGet
+    | storage_pb2.RegionalWrite
+    | storage_pb2.ReadChanges
+    | storage_pb2.ReadRegion
+    | storage_pb2.DropTombstones
+    | storage_pb2.Digest
+    | storage_pb2.ReadRange
+)
+
+_ONE_ITEM: Final = frozenset({storage_pb2.Get, PlainPut, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
+
+_CLIENT_READS: Final = frozenset({storage_pb2.Get, storage_pb2.Query, storage_pb2.ReadStream, storage_pb2.TransactGet})
+
+
+def is_client_read(call: Call) -> bool:
+    """Whether the call reads a user's items or records."""
+    return type(call.operation) in _CLIENT_READS and not call.table.internal
+
+
+def may_be_dropped(call: Call) -> bool:
+    """Whether the call may be left undone once its caller has gone: a read, or a write that stands alone."""
+    return is_client_read(call) or (call.follows_key and not settles(call))
+
+
+def settles(call: Call) -> bool:
+    """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked."""
+    return type(call.operation) is storage_pb2.Finish or bool(call.table.internal)
+
+
+def reads_changes(operation: NodeOperation) -> bool:
+    """Whether the operation needs only a partition's changes, so that a sealed partition serves it."""
+    if isinstance(operation, storage_pb2.ReadStream | storage_pb2.ReadChanges):
+        return not operation.expect_active
+    if isinstance(operation, storage_pb2.Statistics):
+        return bool(operation.reader) or operation.archive.changes
+    return isinstance(operation, storage_pb2.ReadRegion)
+
+
+class Call(msgspec.Struct):
+    """One request to the partition with the id `partition`, or if that is 0, to the one that owns the row key `key`.
+
+    After a split, a call for one item follows its key. Any other ends with `PartitionSplitError`, unless it names its
+    partition and reads changes.
+
+    `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
+    `request_id` is the HTTP request's, for logs.
+    """
+
+    table: Table
+    key: bytes
+    operation: NodeOperation
+    operation_id: int = 0
+    any_replica: bool = False
+    request_id: str = ""
+    leader_until: float = 0.0
+    partition: int = 0
+
+    @classmethod
+    def to(
+        cls,
+        partition: Partition,
+        table: Table,
+        operation: NodeOperation,
+        *,
+        any_replica: bool = False,
+        request_id: str = "",
+    ) -> Call:
+        """A call that no other partition may answer."""
+        return cls(table, partition.low, operation, 0, any_replica, request_id, partition=partition.id)
+
+    @property
+    def follows_key(self) -> bool:
+        """Whether the call is for one item, in whichever partition owns it."""
+        return not self.partition and type(self.operation) in _ONE_ITEM
+
+    def prefer_leader(self, until: float) -> None:
+        """Send an eventually consistent Query to the leader until this boottime, then to any replica. 0 undoes it."""
+        assert isinstance(self.operation, storage_pb2.Query)
+        self.leader_until = until
+        self.any_replica = not until
+        self.operation.from_leader = bool(until)
+
+
+class StalePlanError(ApiError):
+    """The table changed after planning, and the catalog now has the change. Plan again with the same operation ids, or
+    return this error to the client, whose SDK retries it.
+    """
+
+    def __init__(self) -> None:
+        super().__init__("InternalServerError", "The table changed while the request was under way", status=500)
+
+
+class PartitionSplitError(StalePlanError):
+    """The call's partition has split, and `Executor.topology` shows the children. An earlier try of the call may have
+    been executed before the split.
+    """

@@ -1,0 +1,436 @@
+"""Sends calls to partition leaders, over one long-lived stream per storage node, and delivers the replies.
+
+Requests have no task: `submit` queues one on a `Lane`, and the reply finds its callback by id. `routing` decides how to
+handle a refusal or a broken stream, and this module carries that out. A single timer resends requests after their
+backoff, disconnects silent nodes and enforces deadlines. A node that owes replies shows that it lives, so a slow one is
+waited for, and only a silent one is given up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from functools import partial
+from heapq import heappop, heappush
+from itertools import count
+from typing import Protocol, TypeAlias
+
+from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
+from trizone.cluster.features import Feature
+from trizone.cluster.key_range import Split
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.requests.call import (
+    Call,
+    PartitionSplitError,
+    StalePlanError,
+    is_client_read,
+    reads_changes,
+    settles,
+)
+from trizone.cluster.requests.deadlines import ClientDeadlines, out_of_time
+from trizone.cluster.requests.groups import replies_to_group
+from trizone.cluster.requests.lane import Lane
+from trizone.cluster.requests.partition_map import PartitionMap
+from trizone.cluster.requests.pending import PendingRequest
+from trizone.cluster.requests.retry_budget import RetryBudget
+from trizone.cluster.requests.routing import (
+    PAUSE_MAX,
+    AwaitCatalog,
+    Fail,
+    Next,
+    Retry,
+    Routes,
+    SentVersions,
+    after_break,
+    after_refusal,
+)
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import common_pb2, storage_pb2
+from trizone.dynamo.errors import ApiError, overloaded, unavailable
+
+TICK = 0.020
+"""Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
+DEADLINE_TICKS = 10
+"""Ticks between deadline checks."""
+REQUEST_TIME = 10.0
+REQUEST_TIME_MAX = 25.0
+"""Below the 30 s read timeout of the AWS SDK for Java, so that its users see the error and not a timeout."""
+SILENCE = 0.5
+COUNTED_SECONDS_MAX = 0.05
+"""The most that one tick adds to a node's silence. For the rest, this process was not listening."""
+OUTSTANDING_MAX = 20_000
+
+Done: TypeAlias = Callable[[storage_pb2.Reply | ApiError], None]
+
+_SHUTTING_DOWN = "The router is shutting down; try again"
+_log = logging.getLogger(__name__)
+
+
+class CatalogView(Protocol):
+    """The catalog interface that the executor uses."""
+
+    @property
+    def topology(self) -> Topology:
+        """The newest view."""
+        ...
+
+    async def refresh(self) -> None:
+        """Try to fetch a newer view. Never raises."""
+        ...
+
+
+class Executor:
+    """Routes calls and retries them until their deadline.
+
+    `request_time` is a call's timeout in seconds, retries included. It is at most `REQUEST_TIME_MAX`; nodes remember
+    operation ids for longer. `silence` is the seconds after which a node with outstanding requests counts as silent.
+    Calls beyond `outstanding_max` in flight fail with `ServiceUnavailable`.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        catalog: CatalogView,
+        clock: Clock,
+        cluster_id: str,
+        *,
+        request_time: float = REQUEST_TIME,
+        silence: float = SILENCE,
+        outstanding_max: int = OUTSTANDING_MAX,
+    ) -> None:
+        self._transport = transport
+        self._catalog = catalog
+        self._clock = clock
+        self._cluster_id = cluster_id
+        self._request_time = min(request_time, REQUEST_TIME_MAX)
+        self._silence = silence
+        self._outstanding_max = outstanding_max
+        self.clients = ClientDeadlines()
+        self.retries = RetryBudget()
+        self._routes = Routes()
+        self._map = PartitionMap()
+        self._lanes: dict[int, Lane] = {}
+        self._outstanding = 0
+        self._paused: list[tuple[float, int, PendingRequest, int]] = []
+        self._order = count()
+        self._awaiting: list[tuple[PendingRequest, int]] = []
+        self._refreshing: asyncio.Task[None] | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._ticks = 0
+        self._swept_at = 0.0
+        self._closed = False
+
+    @property
+    def outstanding(self) -> int:
+        """The number of calls in flight."""
+        return self._outstanding
+
+    @property
+    def topology(self) -> Topology:
+        """The view to plan calls by: the catalog with the splits that refusals have reported."""
+        return self._map.over(self._catalog.topology) if self._map.splits else self._catalog.topology
+
+    def submit(self, call: Call, done: Done) -> None:
+        """Send `call`. `done` gets the reply (never a refusal) or an ApiError once, possibly before this returns."""
+        if (self._outstanding >= self._outstanding_max and not settles(call)) or self._closed:
+            done(unavailable(_SHUTTING_DOWN) if self._closed else overloaded(may_have_written=not is_client_read(call)))
+            return
+        topology = self.topology if self._map.splits else self._catalog.topology  # saves a call on the hot path
+        try:
+            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
+        except LookupError:
+            partition = _NOWHERE
+        now = self._clock.boottime()
+        request = PendingRequest(call, done, now + self._request_time, partition)
+        self._outstanding += 1
+        if self._timer is None:
+            self._arm()
+        if self.clients:
+            request.deadline = self.clients.of(call, request.deadline)
+        if request.deadline <= now:
+            self._finish(request, out_of_time(request))
+        elif partition is _NOWHERE:
+            self._without_partition(request)
+        else:
+            self._send(request, 0, now)
+
+    async def call(self, call: Call) -> storage_pb2.Reply:
+        """The reply to `call`, never a refusal. Raises ApiError."""
+        future: asyncio.Future[storage_pb2.Reply] = asyncio.get_running_loop().create_future()
+
+        def done(result: storage_pb2.Reply | ApiError) -> None:
+            if future.done():
+                return  # the caller was cancelled
+            if isinstance(result, ApiError):
+                future.set_exception(result)
+            else:
+                future.set_result(result)
+
+        self.submit(call, done)
+        return await future
+
+    async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]:
+        """The result of each call, in order. No task is made for any of them."""
+        results: list[storage_pb2.Reply | ApiError | None] = [None] * len(calls)
+        future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        left = len(calls)
+
+        def done(index: int, result: storage_pb2.Reply | ApiError) -> None:
+            nonlocal left
+            results[index] = result
+            left -= 1
+            if not left and not future.done():
+                future.set_result(None)
+
+        for index, call in enumerate(calls):
+            self.submit(call, partial(done, index))
+        if calls:
+            await future
+        return [result for result in results if result is not None]
+
+    async def close(self) -> None:
+        """Close every stream. Calls in flight fail with `ServiceUnavailable`."""
+        self.abandon()
+
+    def abandon(self) -> None:
+        """Like `close`, but without waiting, for an abrupt shutdown."""
+        self._closed = True
+        requests = [request for _, _, request, _ in self._paused] + [request for request, _ in self._awaiting]
+        for lane in self._lanes.values():
+            requests += lane.take_all()
+            lane.close()
+        self._lanes.clear()
+        self._paused.clear()
+        self._awaiting.clear()
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._refreshing is not None:
+            self._refreshing.cancel()
+        for request in requests:
+            self._finish(request, unavailable(_SHUTTING_DOWN))
+
+    # --- sending ---
+
+    def _send(self, request: PendingRequest, node: int, now: float) -> None:
+        """Queue the request on the lane to `node`, or route it if `node` is 0."""
+        if not node:
+            if request.call.any_replica:
+                node = self._routes.any_node(request.partition, self._lanes, now)
+            else:
+                node = self._routes.leader_node(request.partition, now)
+        lane = self._lanes.get(node) or self._open(node)
+        if lane is None:
+            self._routes.suspect(node, now)
+            self._next(request, after_break(self._routes, request.partition, node, request, now))
+            return
+        request.node = node
+        if not request.call.any_replica:  # a lagging replica may answer those
+            request.epoch = self._routes.epoch(request.partition.id)
+        lane.submit(request)
+
+    def _enabled(self, feature: Feature) -> bool:
+        return self._catalog.topology.enabled(feature)
+
+    def _open(self, node: int) -> Lane | None:
+        place = self._catalog.topology.node(node)
+        if place is None or self._closed:
+            return None
+        lane = Lane(
+            node,
+            place.address,
+            self._cluster_id,
+            self._transport,
+            self._clock,
+            self._replied,
+            self._broken,
+            self._enabled,
+        )
+        self._lanes[node] = lane
+        return lane
+
+    def _send_anew(self, request: PendingRequest, node: int, now: float) -> None:
+        """Route the request by the newest partition map and resend it."""
+        if request.done is None:
+            return
+        call, topology = request.call, self.topology
+        try:
+            partition = _named(topology, call) if call.partition else topology.partition_for(call.table.id, call.key)
+        except LookupError:
+            self._without_partition(request)
+            return
+        if partition.id != request.partition.id:
+            if request.partition is not _NOWHERE and not call.follows_key:
+                self._finish(request, PartitionSplitError())
+                return
+            node = request.epoch = 0
+        request.partition = partition
+        if 0 < request.call.leader_until <= now:
+            request.call.prefer_leader(0)
+            request.epoch = 0
+        self._send(request, node, now)
+
+    def _without_partition(self, request: PendingRequest) -> None:
+        call, topology = request.call, self.topology
+        if topology.table(call.table.id) is None:
+            self._finish(request, StalePlanError())
+        elif _superseded(topology, call):
+            self._finish(request, PartitionSplitError())
+        else:
+            self._next(request, AwaitCatalog(0))
+
+    # --- replies ---
+
+    def _replied(self, lane: Lane, batch: storage_pb2.ReplyBatch) -> None:
+        self._routes.heard(lane.node)
+        take = lane.unanswered.pop
+        answered: list[tuple[PendingRequest | None, storage_pb2.Reply]] = []
+        for reply in batch.replies[:]:
+            if reply.count:
+                answered += [(take(id_, None), each) for id_, each in enumerate(replies_to_group(reply), reply.id)]
+            else:
+                answered.append((take(reply.id, None), reply))
+        lane.answered()  # first, so that the node works on the held writes while clients get their responses
+        for request, reply in answered:
+            if request is None or request.done is None:
+                continue  # already timed out
+            if reply.HasField("refusal"):
+                self._refused(request, lane.node, reply.refusal)
+                continue
+            if not request.call.any_replica:
+                self._routes.learn(request.partition.id, lane.node)
+                if request.hops or request.pauses:
+                    self.retries.refill(request.partition.id)
+            self._finish(request, reply)
+
+    def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
+        if refusal.HasField("split"):
+            self._map.learn(request.partition.id, Split(refusal.split.cut, refusal.split.left, refusal.split.right))
+        elif refusal.reason == refusal.OUT_OF_RANGE and not request.call.follows_key:
+            self._finish(request, PartitionSplitError())  # it was planned before a split and submitted after it
+            return
+        now = self._clock.boottime()
+        if refusal.reason == refusal.DEADLINE and request.deadline - now < PAUSE_MAX:
+            self._finish(request, overloaded(may_have_written=not is_client_read(request.call)))
+            return
+        sent = SentVersions(request.call.table.schema_version, request.epoch, request, request.call.any_replica)
+        self._next(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
+
+    def _broken(self, lane: Lane) -> None:
+        if self._lanes.get(lane.node) is lane:
+            del self._lanes[lane.node]
+        now = self._clock.boottime()
+        self._routes.suspect(lane.node, now)
+        for request in lane.take_all():
+            self._next(request, after_break(self._routes, request.partition, lane.node, request, now))
+
+    def _next(self, request: PendingRequest, what: Next) -> None:
+        match what:
+            case Retry(node, pause):
+                # Use the heap even without a pause, so that a request is never resent from within its own failure.
+                heappush(self._paused, (self._clock.boottime() + pause, next(self._order), request, node))
+                if not pause:
+                    asyncio.get_running_loop().call_soon(self._send_due)
+            case AwaitCatalog(schema_version):
+                self._awaiting.append((request, schema_version))
+                if self._refreshing is None:
+                    self._refreshing = asyncio.create_task(self._refresh())
+            case Fail(error):
+                self._finish(request, error)
+
+    def _finish(self, request: PendingRequest, result: storage_pb2.Reply | ApiError) -> None:
+        done = request.done
+        if done is None:
+            return
+        request.done = None
+        self._outstanding -= 1
+        try:
+            done(result)
+        except Exception:
+            _log.exception("a reply's callback failed")
+
+    async def _refresh(self) -> None:
+        """Get the newest catalog once for all requests that wait for it, then send or end them."""
+        await self._catalog.refresh()
+        self._refreshing = None
+        awaiting, self._awaiting = self._awaiting, []
+        for request, schema_version in awaiting:
+            table = self._catalog.topology.table(request.call.table.id)
+            if table is None or (schema_version and table.schema_version >= schema_version):
+                self._finish(request, StalePlanError())
+            else:
+                self._next(request, request.again(0, news=False))
+
+    # --- time ---
+
+    def _arm(self) -> None:
+        self._swept_at = self._clock.boottime()
+        self._timer = asyncio.get_running_loop().call_later(TICK, self._tick)
+
+    def _tick(self) -> None:
+        self._timer = None
+        self.sweep()
+        if self._outstanding and not self._closed:
+            self._arm()
+
+    def sweep(self) -> None:
+        """Check backoffs, silent nodes and deadlines once."""
+        self._send_due()
+        now = self._clock.boottime()
+        stalled, self._swept_at = max(0.0, now - self._swept_at - COUNTED_SECONDS_MAX), now
+        for lane in list(self._lanes.values()):
+            lane.heard_at = min(now, lane.heard_at + stalled)
+            lane.look_after(now)
+            since = lane.silent_since()
+            if since is not None and now - since >= self._silence:
+                lane.break_off()
+        self._ticks += 1
+        if self._ticks % DEADLINE_TICKS == 0:
+            self._end_overdue(now)
+
+    def _send_due(self) -> None:
+        now = self._clock.boottime()
+        while self._paused and self._paused[0][0] <= now:
+            _, _, request, node = heappop(self._paused)
+            if request.deadline <= now:
+                self._finish(request, out_of_time(request))
+            elif (
+                request.done is None
+                or settles(request.call)
+                or self.retries.take(request.partition.id, request.size, now)
+            ):
+                self._send_anew(request, node, now)
+            else:
+                heappush(self._paused, (now + PAUSE_MAX, next(self._order), request, 0))
+
+    def _end_overdue(self, now: float) -> None:
+        requests = [request for _, _, request, _ in self._paused] + [request for request, _ in self._awaiting]
+        for lane in self._lanes.values():
+            requests += lane.requests()
+        for request in requests:
+            if (self.clients.of(request.call, request.deadline) if self.clients else request.deadline) <= now:
+                self._finish(request, out_of_time(request))
+        for lane in list(self._lanes.values()):
+            lane.drop_answered()
+        self.retries.forget_full(now)
+
+
+def _named(topology: Topology, call: Call) -> Partition:
+    """The partition that the call names. Raises LookupError if it is unknown or cannot serve the call any more."""
+    partition = topology.partitions[call.partition]
+    state = partition.state
+    if state is PartitionState.ACTIVE or (state is PartitionState.SEALED and reads_changes(call.operation)):
+        return partition
+    raise LookupError(f"partition {partition.id} is {state.name}")
+
+
+def _superseded(topology: Topology, call: Call) -> bool:
+    """Whether a descendant owns the key of a call that names its partition. Children have higher ids."""
+    try:
+        return 0 < call.partition < topology.partition_for(call.table.id, call.key).id
+    except LookupError:
+        return False
+
+
+_NOWHERE = Partition(0, 0, b"", b"", ())
+"""A placeholder until the map has the call's partition."""

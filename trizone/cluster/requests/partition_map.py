@@ -1,0 +1,48 @@
+"""The partition map that requests are planned and routed by: the catalog, plus the splits that it does not show yet.
+
+A split takes effect in the parent's log, and auto-admin records it later. A sealed parent names its children when it
+refuses a request, so requests reach them even while auto-admin is down.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.key_range import Split
+
+
+class RoutingView(Protocol):
+    """The request executor's partition map."""
+
+    @property
+    def topology(self) -> Topology:
+        """The catalog with the splits that refusals have reported."""
+        ...
+
+
+class PartitionMap:
+    """Remembers each split until the catalog has it."""
+
+    def __init__(self) -> None:
+        self.splits: dict[int, Split] = {}
+        """By parent, ancestors first."""
+        self._catalog: Topology | None = None
+        self._merged = Topology()
+
+    def learn(self, parent: int, split: Split) -> None:
+        """Record a committed split."""
+        if parent not in self.splits:
+            self.splits[parent] = split
+            self._catalog = None
+
+    def over(self, catalog: Topology) -> Topology:
+        """`catalog` with the learned splits."""
+        if catalog is not self._catalog:
+            self._catalog = self._merged = catalog
+            for parent, split in list(self.splits.items()):
+                merged = self._merged.with_split(parent, split)
+                if merged is self._merged:
+                    del self.splits[parent]
+                self._merged = merged
+        return self._merged

@@ -1,0 +1,68 @@
+"""A preallocated file whose space a process borrows for the few writes that must succeed on a full disk."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from typing import Final
+
+from trizone.cluster.runtime.disk import Disk
+
+FILE_NAME: Final = "ballast"
+_BLOCK: Final = 4096
+ADMIN_BALLAST_BYTES = 8 << 20
+"""Lets a member start, and record DeleteTable, on a full disk."""
+NODE_BALLAST_BYTES_MAX: Final = 16 << 20
+
+
+def node_ballast_bytes(log_segment_bytes: int) -> int:
+    """The size of a storage node's ballast."""
+    return min(NODE_BALLAST_BYTES_MAX, log_segment_bytes // 4)
+
+
+class Ballast:
+    """Calls block and may come from any thread. They never raise OSError: the borrower's own write reports a fault."""
+
+    def __init__(self, disk: Disk, folder: str, size: int) -> None:
+        self.size = size
+        self.held = 0
+        """Bytes in the file after the last call."""
+        self._disk = disk
+        self._path = f"{folder}/{FILE_NAME}"
+        self._lock = threading.Lock()
+
+    @property
+    def busy(self) -> bool:
+        """Whether a call would have to wait for another one."""
+        return self._lock.locked()
+
+    def fill(self) -> None:
+        """Create the file, or grow it towards its full size."""
+        with self._lock:
+            self._grow(self.size)
+
+    @contextmanager
+    def borrow(self, keep: int = 0) -> Iterator[None]:
+        """Free all but `keep` bytes for the block, then take back what is left before other writers use it up."""
+        with self._lock:
+            before = 0
+            with suppress(OSError), closing(self._disk.open(self._path)) as file:
+                before = file.size()
+                file.truncate(min(before, keep))
+                file.sync()  # a journalling file system reuses blocks only after it has committed their release
+            try:
+                yield
+            finally:
+                if before:
+                    self._grow(before)
+
+    def _grow(self, target: int) -> None:
+        with suppress(OSError), closing(self._disk.open(self._path, create=True)) as file:
+            step = max(_BLOCK, self.size // 16)  # btrfs frees only whole extents, and each step makes one
+            while step >= _BLOCK and file.size() < target:
+                try:
+                    file.allocate(min(target, file.size() + step))
+                except OSError:
+                    step //= 2
+            self.held = file.size()

@@ -1,0 +1,66 @@
+"""Measures how much CPU this process needs, and how much more it could get. Python code runs on one core at a time."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+from trizone.cluster.runtime.clock import Clock
+
+WINDOW_S = 2.0
+
+
+class CpuUse(NamedTuple):
+    """Fractions of one core. `busy` includes waiting for a core. `spare` needs an idle core to run on."""
+
+    busy: float = 0.0
+    spare: float = 0.0
+
+
+class CpuTimes(NamedTuple):
+    """Cumulative seconds: on the clock, of all threads on a core, of the main thread runnable, and of idle cores."""
+
+    elapsed: float
+    process: float
+    runnable: float
+    idle: float
+
+    def use_since(self, earlier: CpuTimes) -> CpuUse:
+        """The average between two readings."""
+        elapsed, process, runnable, idle = (now - then for now, then in zip(self, earlier, strict=True))
+        busy = min(1.0, max(process, runnable) / elapsed)
+        return CpuUse(busy, max(0.0, min(1.0 - busy, idle / elapsed)))
+
+
+class CpuMeter:
+    """Reads the kernel's counters at most once per window."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._times = self._read()
+        self._use = CpuUse()
+
+    def __call__(self) -> CpuUse:
+        """The use in the last window."""
+        if self._clock.boottime() - self._times.elapsed >= WINDOW_S:
+            earlier, self._times = self._times, self._read()
+            self._use = self._times.use_since(earlier)
+        return self._use
+
+    def _read(self) -> CpuTimes:
+        cores = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+        ticks = sum(int(row[4]) + int(row[5]) for row in _rows("/proc/stat") if row[0] in cores)  # idle and iowait
+        runnable_ns = sum(int(row[0]) + int(row[1]) for row in _rows("/proc/self/schedstat"))
+        return CpuTimes(
+            self._clock.boottime(), time.process_time(), runnable_ns / 1e9, ticks / os.sysconf("SC_CLK_TCK")
+        )
+
+
+def _rows(path: str) -> list[list[str]]:
+    """The first fields of each line. Some sandboxes lack these files."""
+    try:
+        return [line.split(maxsplit=6) for line in Path(path).read_text().splitlines() if line]
+    except OSError:
+        return []

@@ -1,0 +1,37 @@
+"""Time without this process's own stalls, for measuring how long a peer has been silent.
+
+A process that was frozen, swapped out or busy has not read its peers' messages, so that time says nothing about them.
+Never use this for a lease, which must expire in real time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+from trizone.cluster.runtime.clock import Clock
+
+
+class RunningTime:
+    """Seconds that advance by at most `step_max_s` between two readings.
+
+    Its owner reads it more often than that while it waits for a peer, or runs `keep`. Any longer gap was a stall.
+    """
+
+    def __init__(self, clock: Clock, step_max_s: float) -> None:
+        self._clock = clock
+        self._step_max_s = step_max_s
+        self._read_at = clock.boottime()
+        self._stalled_s = 0.0
+
+    def now(self) -> float:
+        """Boot time minus all stalls so far."""
+        now = self._clock.boottime()
+        self._stalled_s += max(0.0, now - self._read_at - self._step_max_s)
+        self._read_at = now
+        return now - self._stalled_s
+
+    async def keep(self) -> None:
+        """Read the time often enough, until cancelled."""
+        while True:
+            await asyncio.sleep(self._step_max_s / 2)
+            self.now()

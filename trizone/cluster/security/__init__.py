@@ -1,0 +1,1 @@
+"""Certificates, the roles of processes, and the encryption of secrets."""

@@ -1,0 +1,425 @@
+"""Settings of each service: one frozen struct. `cluster.configuration` reads them, for `__main__` modules only.
+
+The text below a setting is its entry in docs/running/configuration.md.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, TypeVar
+from urllib.parse import unquote, urlsplit
+
+import msgspec
+from msgspec import Meta
+
+Text = Annotated[str, Meta(min_length=1)]
+Seconds = Annotated[float, Meta(gt=0)]
+Count = Annotated[int, Meta(ge=1)]
+INITIAL_PARTITIONS_MAX = 10_000
+Bytes = Annotated[int, Meta(ge=1)]
+HOST_PORT = r"^[^\s:]+:[0-9]{1,5}$"
+HOST_PORT_OR_NOTHING = r"^([^\s:]+:[0-9]{1,5})?$"
+REGION_HOST_PORT = r"^[^\s=]+=[^\s:]+:[0-9]{1,5}$"
+ORIGIN = r"^(\*|https?://[^/\s]+)$"
+ACCOUNT = r"^[0-9]{12}\Z"
+ARCHIVE = r"^(file:///[^\x00]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)?\Z"
+REGION_ARCHIVE = r"^[^\s=]+=(file:///[^\x00-\x1f]+|s3://[a-zA-Z0-9][\w.-]+(/\w[\w.-]*)*/?)\Z"
+ENDPOINT = r"^(https?://[a-zA-Z0-9_.:\[\]-]+(/[a-zA-Z0-9_./-]*)?)?\Z"
+WORD = r"^[!-~]*\Z"
+DEFAULT_ACCOUNT_ID = "000000000000"
+FORMS = {
+    ACCOUNT: "twelve digits",
+    ARCHIVE: "file:///folder or s3://bucket/prefix",
+    REGION_ARCHIVE: "region=file:///folder or region=s3://bucket/prefix",
+    ENDPOINT: "http(s)://host:port",
+    WORD: "ASCII without spaces",
+    HOST_PORT: "host:port",
+    HOST_PORT_OR_NOTHING: "host:port",
+    REGION_HOST_PORT: "region=host:port",
+    ORIGIN: "http(s)://host without a path, or *",
+}
+"""How error messages describe each pattern."""
+Address = Annotated[str, Meta(pattern=HOST_PORT)]
+LogFormat = Literal["console", "json"]
+JOIN_TOKEN_CHARACTERS_MIN = 16
+LOG_BLOCK_BYTES = 4096
+LOG_SEGMENT_BYTES_MIN = 1 << 20
+
+
+class SettingsError(Exception):
+    """Settings that cannot be used, in one plain sentence for the person who wrote them."""
+
+
+class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Settings of every service. Addresses are "host:port"; port 0 picks a free one. Durations are in seconds."""
+
+    cluster_id: Text
+    """The cluster's id, from `trizone cluster init`. Processes of other clusters are refused."""
+    region: Text = "us-east-1"
+    """The AWS region that clients name."""
+    join_token: str = ""
+    """The secret that all processes share, of at least 16 characters. Empty: any process may join."""
+    tls_certificate: str = ""
+    """This process's certificate file (PEM), which enables mutual TLS. Needs `tls_key` and `tls_authorities`."""
+    tls_key: str = ""
+    """File with the certificate's private key (PEM)."""
+    tls_authorities: str = ""
+    """File with the trusted certificate authorities (PEM)."""
+    metrics_listen: Address = "127.0.0.1:0"
+    """Where /metrics, /healthz and /readyz are served, over plain HTTP."""
+    log_format: LogFormat = "console"
+    """Plain text, or one JSON object per line."""
+    log_level: Literal["debug", "info", "warning", "error"] = "info"
+    """The lowest severity that is logged."""
+    faults: Literal["off", "on"] = "off"
+    """Whether `trizone fault` may inject faults. Give all processes the same value. `trizone up` sets "on" if its
+    endpoint is on loopback."""
+    archive: Annotated[str, Meta(pattern=ARCHIVE)] = ""
+    """The cluster's archive, which all its servers must share. `trizone up` uses `archive/` in its data directory."""
+    archive_reserve_bytes: Bytes = 512 << 20
+    """Free space that a file:// archive and its buckets leave on their disk, which storage nodes may share."""
+    s3_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The S3-compatible server with the buckets of exports and imports, and with an s3:// archive. Empty: buckets are
+    the folders in `buckets/` of the archive."""
+    s3_region: Annotated[str, Meta(pattern=WORD)] = "us-east-1"
+    """The region in signatures for `s3_endpoint`."""
+    s3_access_key_id: Annotated[str, Meta(pattern=WORD)] = ""
+    """The access key for `s3_endpoint`. Empty: requests are not signed."""
+    s3_secret_access_key: str = ""
+    """That key's secret."""
+    s3_ambient_credentials: bool = False
+    """Take the credentials for `s3_endpoint` from the AWS_ environment variables, or else from the container's or
+    instance's metadata service. Profiles and `~/.aws` are not read, and `AWS_EC2_METADATA_DISABLED` is obeyed."""
+
+
+class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A storage node, in one zone."""
+
+    name: Text
+    """The name shown in status output and logs."""
+    zone: Text
+    """The node's availability zone. Each partition has one replica in each of three zones."""
+    data: Text
+    """The data directory. No other process may use it."""
+    data_slots: bool = False
+    """Use the first free numbered folder in `data`, and append its number to `name`. For scaled containers that share a
+    volume."""
+    listen: Address = "127.0.0.1:0"
+    """The address for routers, other nodes and auto-admin."""
+    advertise: Annotated[str, Meta(pattern=HOST_PORT_OR_NOTHING)] = ""
+    """The address that other processes connect to. Empty: `listen`, with the host name in place of 0.0.0.0."""
+    auto_admins: tuple[Address, ...] = ()
+    """Addresses of auto-admin's members."""
+    beat_interval: Seconds = 0.150
+    """Time between heartbeats to another node. Must be shorter than `lease`."""
+    lease: Seconds = 0.600
+    """How long a leader may serve after a majority answered a heartbeat. Must be shorter than
+    `election_timeout_min`."""
+    election_timeout_min: Seconds = 0.700
+    """The shortest time without a leader before a follower starts an election."""
+    election_timeout_max: Seconds = 1.100
+    """The longest such time. Must be longer than `election_timeout_min`."""
+    second_follower_delay: Annotated[float, Meta(ge=0, le=0.1)] = 0.0
+    """How many seconds a leader collects entries for the follower that its quorum does not need. This saves CPU and
+    syncs; if the other follower stalls, writes wait this much longer. `trizone up` sets 0.02 with gathered leaders."""
+    report_interval: Seconds = 1.0
+    """Time between reports to auto-admin."""
+    log_segment_bytes: Bytes = 64 << 20
+    """The size of each preallocated log file."""
+    log_bytes_max: Bytes = 8 << 30
+    """The log's size limit, above which growing writes are refused. Above half of it, idle partitions take snapshots
+    too."""
+    log_keep_seconds: Seconds = 90.0
+    """The minimum age of trimmed entries, so that a retried write gets its original reply."""
+    snapshot_log_bytes: Bytes = 64 << 20
+    """A snapshot is due when the log since the last one is larger than the partition, and larger than this."""
+    snapshot_bytes_per_second: Bytes = 64 << 20
+    """The node's rate limit for copying snapshots."""
+    scrub_interval: Seconds = 3600.0
+    """The time in which every row is checked for damage, if `scrub_bytes_per_second` allows."""
+    scrub_bytes_per_second: Bytes = 32 << 20
+    """The scrub's rate limit. Each row counts 1 KiB more than its size."""
+    slow_request_seconds: Seconds = 1.0
+    """Requests that spend longer on this node are logged."""
+    disk_reserve_bytes: Bytes = 64 << 20
+    """Free space below which writes that grow the data are refused."""
+    item_collection_bytes_max: Bytes = 10 << 30
+    """The size limit for the items of one partition key, in a table with local secondary indexes."""
+    stream_retention: Seconds = 86_400.0
+    """How long stream records are kept."""
+    stream_shard_seconds: Annotated[float, Meta(ge=1)] = 14_400.0
+    """How long a stream's shard is open before it closes and gets a child."""
+    ttl_sweep_interval: Seconds = 1.0
+    """Time between checks for expired items. An item written since the last check stays until the next."""
+    archive_backlog_bytes: Bytes = 1 << 30
+    """How many bytes of changes the partitions that this node leads keep while the archive is away. Beyond that, their
+    tables lose their recovery windows."""
+    region_retention: Seconds = 72_000.0
+    """How long undelivered changes of a global table are kept for a region before it is cut off."""
+
+
+class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Auto-admin, which keeps the catalog of tables and places partitions."""
+
+    data: Text
+    """The data directory. No other process may use it."""
+    listen: Address = "127.0.0.1:0"
+    """The address for routers, storage nodes and the other members."""
+    peers: tuple[Address, ...] = ()
+    """The addresses of the other two members; `listen` may be included. Empty: this is the only member."""
+    partitions_per_table: Count = 3
+    """How many partitions a new on-demand table or index has. If you set it, it also sets
+    `partitions_per_provisioned_table` and `partitions_per_throttled_table`."""
+    partitions_per_throttled_table: Annotated[int, Meta(ge=1, le=INITIAL_PARTITIONS_MAX)] = 4
+    """The same while throttling is on. Four partitions serve the 4,000 writes and 12,000 reads of a new table."""
+    partitions_per_provisioned_table: Annotated[int, Meta(ge=0, le=INITIAL_PARTITIONS_MAX)] = 0
+    """The fewest partitions of a new provisioned table or index; its capacity may need more. With 0, a table of up to
+    1,000 write and 3,000 read units has one partition, and a larger one at least three."""
+    partitions_per_table_max: Count = 128
+    """Load and throughput split a table or index into at most this many partitions. Size and requests go further."""
+    partition_bytes: Annotated[int, Meta(ge=1)] = 10 << 30
+    """A partition splits when its items reach this size."""
+    splits_at_once: Annotated[int, Meta(ge=0)] = 4
+    """How many automatic splits run at once, in the whole cluster. 0: partitions split only on request."""
+    split_interval: Seconds = 60.0
+    """How long a partition must be hot before it splits, and the pause after a failed split."""
+    split_cpu_busy: Annotated[float, Meta(gt=0, le=1)] = 0.8
+    """The share of one core from which a storage node is short of CPU, so that its hottest partition may split."""
+    warm_throughput_delay: Annotated[float, Meta(ge=0)] = 1_800.0
+    """How long after a new peak a throttled on-demand table's warm throughput rises to twice that peak."""
+    leaders: Literal["spread", "gathered"] = "spread"
+    """Whether leaders are spread evenly over the nodes or gathered on one."""
+    replace_after: Annotated[float, Meta(ge=3)] = 300.0
+    """How long a storage node must be silent before its replicas are rebuilt elsewhere."""
+    rebuilds_at_once: Count = 4
+    """How many partitions get a new replica at once, in the whole cluster."""
+    create_timeout: Seconds = 10.0
+    """How long a new table's partitions may take to elect their leaders."""
+    archive_interval: Annotated[float, Meta(gt=0, le=20)] = 1.0
+    """Seconds between two uploads of a table's changes to the archive."""
+    archive_bytes_per_second: Bytes = 32 << 20
+    """The rate limit for copying snapshots to the archive and for scrubbing it."""
+    archive_scrub_interval: Seconds = 604_800.0
+    """Seconds between two checks of all of a table's objects in the archive."""
+    archive_grace_period: Seconds = 86_400.0
+    """Seconds for which the archive keeps deleted backups and expired changes, which a copy of this cluster may still
+    need. It keeps them only for a minute while its disk is short of space. While a fork pins the history, it keeps them
+    regardless. A fork's own pin lasts this long after each renewal."""
+    index_activation_delay: Annotated[float, Meta(ge=0)] = 0.0
+    """How long an index added by `UpdateTable` stays CREATING after its backfill, to test code that waits for it."""
+    throttling: Literal["off", "dynamodb"] = "off"
+    """Whether requests are throttled by DynamoDB's limits. `trizone throttling` overrides it until
+    this setting changes."""
+    partition_read_units: Count = 3_000
+    """With throttling, the read units that each replica of a partition serves in a second."""
+    partition_write_units: Count = 1_000
+    """With throttling, the write units that a partition accepts in a second."""
+    on_demand_read_units: Count = 12_000
+    """With throttling, the read units a second of a new on-demand table or index."""
+    on_demand_write_units: Count = 4_000
+    """With throttling, the write units a second of a new on-demand table or index."""
+    account_read_units: Count = 40_000
+    """With throttling, the quota of read units a second for an on-demand table with its indexes."""
+    account_write_units: Count = 40_000
+    """With throttling, the quota of write units a second for an on-demand table with its indexes."""
+    burst_seconds: Annotated[float, Meta(ge=1, le=86_400)] = 300.0
+    """How many seconds of unused provisioned capacity a table or index keeps."""
+    initial_burst_seconds: Annotated[float, Meta(gt=0, le=86_400)] = 1.0
+    """How many seconds of capacity a table or index has when it is created, or when its throttling is turned on."""
+    control_plane_requests_per_second: Count = 2_500
+    """With throttling, how many calls that describe, list or change tables each router serves in a second."""
+    feature_level_max: Annotated[int, Meta(ge=-1)] = -1
+    """The feature level rises no higher than this, which keeps a downgrade possible. -1: no limit."""
+
+    @property
+    def others(self) -> tuple[str, ...]:
+        """`peers` without this member."""
+        return tuple(peer for peer in self.peers if peer != self.listen)
+
+
+class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A router, which serves DynamoDB's API."""
+
+    name: Text = "router"
+    """The name shown in status output and logs."""
+    listen: Address = "127.0.0.1:8000"
+    """The address for clients. All routers of a machine may share it."""
+    own_listen: Address = "127.0.0.1:0"
+    """A second address for clients, which reaches only this router."""
+    console_url: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The console's address, to which the router's page for browsers links. `trizone up --console` sets it."""
+    https_certificate: str = ""
+    """File with the certificate chain for clients (PEM). Needs `https_key`. Empty: plain HTTP."""
+    https_key: str = ""
+    """File with that certificate's private key (PEM)."""
+    auto_admins: tuple[Address, ...] = ()
+    """Addresses of auto-admin's members."""
+    seeds: tuple[Address, ...] = ()
+    """Addresses of storage nodes that supply the catalog while auto-admin is down."""
+    max_body: Bytes = 16 << 20
+    """The size limit of a request body, before and after decompression."""
+    max_headers: Bytes = 16 << 10
+    """The size limit of a request's headers."""
+    retry_seconds: Seconds = 30.0
+    """How long a request is retried while its partition has no leader. Values above 25 count as 25, so that the
+    error arrives before the 30 s read timeout of the AWS SDK for Java. Under overload, a request waits for up to four
+    fifths of this time."""
+    silent_node_seconds: Seconds = 0.5
+    """How long a node may stay silent before its requests are retried elsewhere; at most `retry_seconds`. A node that
+    works on them gives a sign of life every 0.1 s."""
+    slow_request_seconds: Seconds = 1.0
+    """Slower requests are logged, with a breakdown of their time."""
+    index_wait_seconds: Annotated[float, Meta(ge=0, le=30)] = 1.0
+    """How long a read of a global secondary index waits, at most, for the writes that this router has answered. 0: it
+    does not wait and may be stale, as on DynamoDB."""
+    incremental_export_seconds_min: Annotated[float, Meta(ge=0)] = 900.0
+    """The shortest period of an incremental export. The default is DynamoDB's."""
+    export_needs_recovery: bool = False
+    """Refuse to export a table without point-in-time recovery, as DynamoDB does."""
+    auth: Literal["off", "warn", "enforce"] = "off"
+    """The mode "enforce" refuses unsigned and unauthorized requests, and "warn" counts and logs them. Both need
+    `key_file` or `credentials_file`. With "off" the router listens on loopback only."""
+    account_id: Annotated[str, Meta(pattern=ACCOUNT)] = DEFAULT_ACCOUNT_ID
+    """The account in all ARNs. Give every router of every region the same one."""
+    key_file: str = ""
+    """File with the key that encrypts access keys' secrets. It must be outside all data directories."""
+    credentials_file: str = ""
+    """TOML file with additional users, access keys and policies."""
+    request_seconds: Count = 30
+    """The time limit for receiving a request, and for the client to read the response."""
+    idle_seconds: Count = 300
+    """How long a connection may be idle."""
+    connections_max: Count = 10_000
+    """The limit on open client connections. Further ones are closed immediately."""
+    connections_per_address_max: Annotated[int, Meta(ge=0)] = 0
+    """The limit on connections per client address or IPv6 /64. 0: no limit, which suits a load balancer."""
+    requests_per_address_per_second: Annotated[int, Meta(ge=0)] = 0
+    """How many requests one client's address may send in a second; more are throttled. 0: no limit."""
+    bodies_max: Bytes = 128 << 20
+    """The limit on the total size of request bodies that are still arriving. Large bodies wait for a share of it."""
+    page_origins: tuple[Annotated[str, Meta(pattern=ORIGIN)], ...] = ()
+    """Origins that browsers may call from (CORS), or "*" for all. Local pages are always allowed, and all pages if
+    `auth` is "enforce"."""
+    regions: tuple[Text, ...] = ()
+    """The regions that global tables may have replicas in, this one included. Empty: there are no global tables."""
+    replicators: tuple[Address, ...] = ()
+    """Addresses of this region's replicators. Only `trizone regions status` with this router's endpoint needs them."""
+    region_archives: tuple[Annotated[str, Meta(pattern=REGION_ARCHIVE)], ...] = ()
+    """The archives of other regions, each as region=URL, for restores from them. A shared archive needs no entry."""
+
+
+class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A replicator, which carries changes of global tables to other regions."""
+
+    name: Text = "replicator"
+    """The name shown in status output and logs."""
+    listen: Address = "127.0.0.1:0"
+    """The address for other regions' replicators."""
+    auto_admins: tuple[Address, ...] = ()
+    """Addresses of auto-admin's members."""
+    seeds: tuple[Address, ...] = ()
+    """Addresses of storage nodes that supply the catalog while auto-admin is down."""
+    peers: tuple[Annotated[str, Meta(pattern=REGION_HOST_PORT)], ...] = ()
+    """The other regions' replicators, each as region=host:port; a region may have several."""
+    regions_token: str = ""
+    """The secret that all regions' replicators share, of at least 16 characters. Empty: `join_token`."""
+    exchange_interval: Seconds = 0.5
+    """Time between exchanges of table definitions with the catalog and other regions."""
+    scrub_interval: Seconds = 3_600.0
+    """How often tables are compared with those of other regions."""
+    tombstone_seconds: Seconds = 300.0
+    """How long a tombstone is kept after every region has the delete."""
+
+
+S = TypeVar("S", bound=Settings)
+
+
+def check_settings(settings: Settings) -> None:
+    """Check the rules that the types cannot express. Raises SettingsError."""
+    _check_ports(settings)
+    _check_s3(settings)
+    _check_whole_numbers(settings)
+    for name in ("join_token", "regions_token"):
+        if 0 < len(getattr(settings, name, "")) < JOIN_TOKEN_CHARACTERS_MIN:
+            raise SettingsError(f"{name} is too short: it has at least {JOIN_TOKEN_CHARACTERS_MIN} characters.")
+    tls = {name: getattr(settings, name) for name in ("tls_certificate", "tls_key", "tls_authorities")}
+    if any(tls.values()) and not all(tls.values()):
+        missing = next(name for name, value in tls.items() if not value)
+        raise SettingsError(f"tls_certificate, tls_key and tls_authorities go together, and {missing} is missing.")
+    if isinstance(settings, RouterSettings) and bool(settings.https_certificate) != bool(settings.https_key):
+        raise SettingsError("https_certificate and https_key go together, and one of them is missing.")
+    if (
+        isinstance(settings, RouterSettings)
+        and settings.auth != "off"
+        and not (settings.key_file or settings.credentials_file)
+    ):
+        raise SettingsError(f'auth = "{settings.auth}" needs a key_file, a credentials_file or both.')
+    if isinstance(settings, AutoAdminSettings) and (
+        len(set(settings.peers)) != len(settings.peers) or len(settings.others) not in (0, 2)
+    ):
+        raise SettingsError("peers names the other two members of auto-admin, or nobody if it has only this one.")
+    if isinstance(settings, StorageNodeSettings):
+        if not settings.beat_interval < settings.lease < settings.election_timeout_min:
+            raise SettingsError(
+                "beat_interval must be shorter than lease, and lease shorter than election_timeout_min."
+            )
+        if settings.election_timeout_min >= settings.election_timeout_max:
+            raise SettingsError("election_timeout_min must be shorter than election_timeout_max.")
+        _check_log_segments(settings.log_segment_bytes)
+
+
+def _check_whole_numbers(settings: Settings) -> None:
+    """Auto-admin sends its limits to all processes, which compute with them."""
+    for name in settings.__struct_fields__ if isinstance(settings, AutoAdminSettings) else ():
+        if isinstance(value := getattr(settings, name), int) and value >= 2**63:
+            raise SettingsError(f"{name} can be at most {2**63 - 1}.")
+
+
+def _has_host_and_port(url: str) -> bool:
+    try:
+        parts = urlsplit(url)
+        return bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
+
+
+def _check_s3(settings: Settings) -> None:
+    if "\0" in unquote(settings.archive) or any(each < " " for each in settings.archive):
+        raise SettingsError(f"archive has a control character: {settings.archive!r}.")
+    if settings.s3_endpoint and not _has_host_and_port(settings.s3_endpoint):
+        raise SettingsError(f"s3_endpoint has a wrong host or port: {settings.s3_endpoint}.")
+    others = [each.partition("=")[2] for each in getattr(settings, "region_archives", ())]
+    if any("\0" in unquote(url) for url in others):
+        raise SettingsError("region_archives has a control character.")
+    if any(url.startswith("s3:") for url in (settings.archive, *others)) and not settings.s3_endpoint:
+        raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
+    if bool(settings.s3_access_key_id) != bool(settings.s3_secret_access_key):
+        raise SettingsError("s3_access_key_id and s3_secret_access_key go together, and one of them is missing.")
+    if settings.s3_access_key_id and settings.s3_ambient_credentials:
+        raise SettingsError("Set either s3_access_key_id or s3_ambient_credentials.")
+
+
+def _check_ports(settings: Settings) -> None:
+    """The resolver would silently take a larger port modulo 65,536."""
+    for name in ("listen", "own_listen", "metrics_listen", "advertise", "auto_admins", "seeds", "peers", "replicators"):
+        value = getattr(settings, name, ())
+        for address in (value,) if isinstance(value, str) else value:
+            port = address.rpartition(":")[2]
+            if ":" in address and port.isdecimal() and int(port) > 65_535:
+                raise SettingsError(f"{name} names port {port}, and the highest port is 65535.")
+
+
+def _check_log_segments(size: int) -> None:
+    """A segment consists of whole blocks. An oversized batch gets a larger segment, which is not reused."""
+    if size < LOG_SEGMENT_BYTES_MIN or size % LOG_BLOCK_BYTES:
+        raise SettingsError(
+            f"log_segment_bytes must be at least {LOG_SEGMENT_BYTES_MIN} and a multiple of {LOG_BLOCK_BYTES}."
+        )
+
+
+def format_settings(settings: Settings) -> bytes:
+    """The settings as TOML that `parse_settings` reads back. Every setting is a text, number or list of texts."""
+    lines = []
+    for name, value in msgspec.structs.asdict(settings).items():
+        # JSON's texts, numbers and arrays of texts are also TOML's.
+        lines.append(name.encode() + b" = " + msgspec.json.encode(value))
+    return b"\n".join(lines) + b"\n"

@@ -1,0 +1,180 @@
+"""The errors that a client sees: one type, and one factory per DynamoDB error.
+
+A failed condition inside the store is a value, not an exception; it becomes an `ApiError` only where the answer is
+made.
+
+DynamoDB validates requests in two layers that word some errors differently. BatchWriteItem and PartiQL use the older
+layer; transactions and the other item operations use the current one (docs/using/errors.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+SERVICE_NAMESPACE = "com.amazonaws.dynamodb.v20120810"
+PROTOCOL_NAMESPACE = "com.amazon.coral.service"
+VALIDATION_NAMESPACE = "com.amazon.coral.validate"
+REPLY_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
+
+# Errors of the protocol layer, which are not in the service's model, carry the namespace of that layer.
+_NAMESPACES = {
+    "ValidationException": VALIDATION_NAMESPACE,
+    "SerializationException": PROTOCOL_NAMESPACE,
+    "UnknownOperationException": PROTOCOL_NAMESPACE,
+    "MissingAuthenticationTokenException": PROTOCOL_NAMESPACE,
+    "IncompleteSignatureException": PROTOCOL_NAMESPACE,
+    "InvalidSignatureException": PROTOCOL_NAMESPACE,
+    "UnrecognizedClientException": PROTOCOL_NAMESPACE,
+    "AccessDeniedException": PROTOCOL_NAMESPACE,
+    "ExpiredTokenException": PROTOCOL_NAMESPACE,
+    "ThrottlingException": "com.amazon.coral.availability",
+}
+
+
+class ApiError(Exception):
+    """An error answer of DynamoDB's API.
+
+    `type` is the bare name of the error ("ValidationException"), `message` its text, `status` the HTTP status, `item`
+    the current item where `ReturnValuesOnConditionCheckFailure` asked for it. `current_message` is the text
+    of the current validation layer, None for errors that this layer does not raise. `reasons` are the
+    `CancellationReasons` of a transaction.
+    """
+
+    def __init__(
+        self,
+        type: str,  # noqa: A002
+        message: str,
+        *,
+        status: int = 400,
+        item: dict[str, Any] | None = None,
+        current_message: str | None = None,
+        reasons: Sequence[Mapping[str, Any]] = (),
+    ) -> None:
+        super().__init__(f"{type}: {message}")
+        self.type = type
+        self.message = message
+        self.status = status
+        self.item = item
+        self.current_message = current_message
+        self.reasons = reasons
+
+    @property
+    def qualified_type(self) -> str:
+        """The value of `__type` in the answer's body."""
+        return f"{_NAMESPACES.get(self.type, SERVICE_NAMESPACE)}#{self.type}"
+
+
+def validation(message: str) -> ApiError:
+    """`ValidationException` with DynamoDB's text."""
+    return ApiError("ValidationException", message)
+
+
+def request_validation(message: str, current: str | None = None) -> ApiError:
+    """`ValidationException` that both validation layers raise; `current` is the current layer's text if it differs."""
+    return ApiError("ValidationException", message, current_message=current or message)
+
+
+def in_current_wording(error: ApiError) -> ApiError:
+    """The error as GetItem, BatchGetItem, Query and Scan word it."""
+    return error if error.current_message is None else validation(error.current_message)
+
+
+def in_envelope(error: ApiError) -> ApiError:
+    """The error as PutItem, UpdateItem and DeleteItem word it: the current layer's text behind a count."""
+    if error.current_message is None:
+        return error
+    return validation(f"1 validation error detected: {error.current_message}")
+
+
+def serialization(message: str) -> ApiError:
+    """`SerializationException`: the body is not what the operation's types ask for."""
+    return ApiError("SerializationException", message)
+
+
+def unknown_operation() -> ApiError:
+    """`UnknownOperationException`, whose body has no text on DynamoDB."""
+    return ApiError("UnknownOperationException", "")
+
+
+def resource_not_found(message: str = "Requested resource not found") -> ApiError:
+    """`ResourceNotFoundException`; data-plane calls use the default text."""
+    return ApiError("ResourceNotFoundException", message)
+
+
+def table_not_found(name: str) -> ApiError:
+    """`ResourceNotFoundException` as the calls on tables word it."""
+    return resource_not_found(f"Requested resource not found: Table: {name} not found")
+
+
+def access_denied() -> ApiError:
+    """`AccessDeniedException` for another account's resource."""
+    return ApiError("AccessDeniedException", "Access is denied")
+
+
+def resource_in_use(message: str) -> ApiError:
+    """`ResourceInUseException`."""
+    return ApiError("ResourceInUseException", message)
+
+
+def condition_failed(item: dict[str, Any] | None = None) -> ApiError:
+    """`ConditionalCheckFailedException`, with the item where the request asked for it."""
+    return ApiError("ConditionalCheckFailedException", "The conditional request failed", item=item)
+
+
+def item_collection_too_large() -> ApiError:
+    """`ItemCollectionSizeLimitExceededException`, with the text that the API reference gives for transactions."""
+    return ApiError("ItemCollectionSizeLimitExceededException", "Collection size exceeded.")
+
+
+def transaction_conflict() -> ApiError:
+    """`TransactionConflictException`: a transaction in progress has locked the item."""
+    return ApiError("TransactionConflictException", "Transaction is ongoing for the item")
+
+
+def transaction_canceled(reasons: Sequence[Mapping[str, Any]]) -> ApiError:
+    """`TransactionCanceledException`, with a member of `CancellationReasons` for each action."""
+    codes = ", ".join(str(reason["Code"]) for reason in reasons)
+    text = f"Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]"
+    return ApiError("TransactionCanceledException", text, reasons=reasons)
+
+
+def transaction_in_progress() -> ApiError:
+    """`TransactionInProgressException`, which SDKs retry."""
+    return ApiError(
+        "TransactionInProgressException", "The transaction with the given request token is already in progress."
+    )
+
+
+def token_mismatch() -> ApiError:
+    """`IdempotentParameterMismatchException`."""
+    return ApiError(
+        "IdempotentParameterMismatchException",
+        "Specified idempotent token was used with different request parameters within the idempotency window",
+    )
+
+
+def limit_exceeded(message: str) -> ApiError:
+    """`LimitExceededException`."""
+    return ApiError("LimitExceededException", message)
+
+
+def internal(
+    message: str = "The request processing has failed because of an unknown error, exception or failure.",
+) -> ApiError:
+    """`InternalServerError` (500), which SDKs retry."""
+    return ApiError("InternalServerError", message, status=500)
+
+
+def unavailable(message: str) -> ApiError:
+    """`ServiceUnavailable` (503): no leader could be reached in time; SDKs retry it."""
+    return ApiError("ServiceUnavailable", message, status=503)
+
+
+OUTCOME_UNKNOWN = "The outcome is unknown: the write may have been applied."
+
+
+def overloaded(*, may_have_written: bool) -> ApiError:
+    """`ServiceUnavailable` (503) for lack of capacity. DynamoDB has no such case, so the text is ours."""
+    outcome = OUTCOME_UNKNOWN if may_have_written else "The request was refused and changed nothing."
+    return unavailable(f"The cluster is overloaded; try again. {outcome}")

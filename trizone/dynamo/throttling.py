@@ -1,0 +1,107 @@
+"""What a throttled client sees: the exception, its text and its reason, for each cause and billing mode.
+
+The texts are those of recorded DynamoDB responses. docs/using/compatibility.md lists the cases without a recording.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, Literal, TypeAlias, get_args
+
+import msgspec
+
+from trizone.dynamo.errors import ApiError
+
+Direction: TypeAlias = Literal["Read", "Write"]
+Cause: TypeAlias = Literal["ProvisionedThroughput", "KeyRangeThroughput", "AccountLimit", "MaxOnDemandThroughput"]
+DIRECTIONS: Final[tuple[Direction, ...]] = get_args(Direction)
+CAUSES: Final[tuple[Cause, ...]] = get_args(Cause)
+
+PROVISIONED_EXCEEDED: Final = "ProvisionedThroughputExceededException"
+THROTTLING: Final = "ThrottlingException"
+
+_PROVISIONED: Final = (
+    "The level of configured provisioned throughput for the table was exceeded. "
+    "Consider increasing your provisioning level with the UpdateTable API."
+)
+_PROVISIONED_INDEX: Final = (
+    "The level of configured provisioned throughput for one or more global secondary indexes of the table was "
+    "exceeded. Consider increasing your provisioning level for the under-provisioned global secondary indexes with "
+    "the UpdateTable API"
+)
+_SCALING: Final = (
+    "Throughput exceeds the current capacity of your table or index. DynamoDB is automatically scaling your table or "
+    "index so please try again shortly. If exceptions persist, check if you have a hot key: "
+    "https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/bp-partition-key-design.html"
+)
+_SCALING_INDEX: Final = (
+    "Throughput exceeds the current capacity for one or more global secondary indexes. "
+    "DynamoDB is automatically scaling your index so please try again shortly."
+)
+_MAXIMUM: Final = "Throughput exceeds the maximum OnDemandThroughput configured on table or index"
+_ACCOUNT: Final = (
+    "Throughput exceeds the current throughput limit for your account. "
+    "To request a limit increase, contact AWS Support at https://aws.amazon.com/support"
+)
+
+
+class Throttle(msgspec.Struct, frozen=True):
+    """An exhausted limit of the table named `table`, or of its global index named `index`."""
+
+    table: str
+    direction: Direction
+    cause: Cause
+    on_demand: bool
+    index: str = ""
+
+    @property
+    def reason(self) -> str:
+        """The value of `reason` in `ThrottlingReasons`."""
+        return f"{'Index' if self.index else 'Table'}{self.direction}{self.cause}Exceeded"
+
+
+REASONS: Final = {
+    Throttle("", direction, cause, False, index).reason: (bool(index), direction, cause)
+    for index in ("", "index")
+    for direction in DIRECTIONS
+    for cause in CAUSES
+}
+
+
+def parse_reason(reason: str) -> tuple[bool, Direction, Cause]:
+    """Whether a reason names an index, its direction and its cause. Raises ValueError."""
+    if reason not in REASONS:
+        raise ValueError(f"{reason!r} is not a throttling reason. Choose one of: {', '.join(REASONS)}.")
+    return REASONS[reason]
+
+
+class ThrottledError(ApiError):
+    """The response to a throttled request. SDKs retry both of its types."""
+
+    def __init__(self, throttle: Throttle) -> None:
+        super().__init__(*_type_and_text(throttle))
+        self.throttle = throttle
+
+    def reasons_member(self, table_arn: str) -> dict[str, Any]:
+        """The body's member with the reason. DynamoDB omits it for reads of a hot on-demand partition."""
+        throttle = self.throttle
+        if self.message == _SCALING and throttle.direction == "Read":
+            return {}
+        resource = f"{table_arn}/index/{throttle.index}" if throttle.index else table_arn
+        name = "throttlingReasons" if self.type == THROTTLING else "ThrottlingReasons"
+        return {name: [{"reason": throttle.reason, "resource": resource}]}
+
+
+def _type_and_text(throttle: Throttle) -> tuple[str, str]:
+    if throttle.cause == "AccountLimit":
+        return THROTTLING, _ACCOUNT  # boto3's default mode would not retry RequestLimitExceeded
+    if throttle.cause == "MaxOnDemandThroughput":
+        return THROTTLING, _MAXIMUM
+    back_pressure = bool(throttle.index) and throttle.direction == "Write"
+    if throttle.cause == "KeyRangeThroughput" and throttle.on_demand:
+        return THROTTLING, _SCALING_INDEX if back_pressure else _SCALING
+    return PROVISIONED_EXCEEDED, _PROVISIONED_INDEX if back_pressure else _PROVISIONED
+
+
+def control_plane_throttled() -> ApiError:
+    """`ThrottlingException` for too many calls that describe or change tables."""
+    return ApiError(THROTTLING, "The rate of control plane requests made by this account is too high")

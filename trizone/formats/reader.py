@@ -1,0 +1,39 @@
+"""Reads a file of any import format, row by row."""
+
+from __future__ import annotations
+
+import csv
+import io
+from typing import IO
+
+from trizone.formats.csv_rows import csv_rows
+from trizone.formats.json_rows import LINE_LENGTH_MAX, json_rows
+from trizone.formats.rows import FileError, FileRow, ReadOptions, Rows
+from trizone.formats.streams import Decompressor, text_lines
+
+
+def read_rows(file: IO[bytes], options: ReadOptions) -> Rows:
+    """The file's rows. Bad content gives rows with an error, never an exception.
+
+    As on DynamoDB, a malformed row is the last of its file, unless the options are lenient.
+    """
+    line, content = 0, Decompressor(file, options.compression)
+    try:
+        for row in _rows(io.BufferedReader(content), options):
+            content.frames = 0
+            yield row
+            line = line + (options.format != "ION") if row is None else row.line
+            if row is not None and row.malformed and not options.lenient:
+                return
+    except (FileError, csv.Error) as error:
+        yield FileRow(line + 1, error=f"{error}; the rest of the file is skipped", malformed=True)
+
+
+def _rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
+    if options.format == "ION":
+        from trizone.formats.ion_rows import ion_rows  # the library is slow to import
+
+        return ion_rows(content, options)
+    if options.format == "CSV":
+        return csv_rows(text_lines(content, options.encoding), options)
+    return json_rows(text_lines(content, options.encoding, LINE_LENGTH_MAX if options.lenient else 0), options)

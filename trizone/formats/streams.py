@@ -1,0 +1,131 @@
+"""Decompresses and decodes input files as they are read."""
+
+from __future__ import annotations
+
+import codecs
+import io
+import sys
+from collections.abc import Callable, Iterator
+from itertools import chain, islice
+from typing import IO, Any
+
+from isal import igzip, isal_zlib
+
+from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, Compression, FileError
+
+FRAMES_MAX = 20_000
+"""Of zstd, in one record. Each takes microseconds, even if it is empty."""
+NOT_UTF8 = "The text is not valid UTF-8"
+_MAGIC: dict[bytes, Compression] = {b"\x1f\x8b": "GZIP", b"\x28\xb5\x2f\xfd": "ZSTD"}
+
+
+def compression_of(start: bytes) -> Compression:
+    """The compression of a file that begins with these four bytes."""
+    if start[1:4] == b"\x2a\x4d\x18" and start[0] >> 4 == 5:  # a skippable frame, as pzstd writes first
+        return "ZSTD"
+    return next((name for magic, name in _MAGIC.items() if start.startswith(magic)), "NONE")
+
+
+class Decompressor(io.RawIOBase):
+    """A file's content. Reading raises FileError if it is damaged or truncated. Reset `frames` after each record."""
+
+    def __init__(self, file: IO[bytes], compression: Compression) -> None:
+        self.frames = 0
+        self._file = file
+        self._compression = compression
+        self._errors: tuple[type[Exception], ...] = ()
+        self._read: Callable[[int], bytes] = file.read
+        if compression == "GZIP":
+            self._read = igzip.GzipFile(fileobj=file, mode="rb").read1  # type: ignore[no-untyped-call]
+            self._errors = (EOFError, igzip.BadGzipFile, isal_zlib.error)  # type: ignore[assignment]
+        elif compression == "ZSTD":
+            if sys.version_info >= (3, 14):
+                from compression import zstd
+            else:
+                from backports import zstd
+            self._new_frame, self._frame = zstd.ZstdDecompressor, zstd.ZstdDecompressor()
+            self._read = self._read_zstd
+            self._errors = (EOFError, zstd.ZstdError)
+
+    def _read_zstd(self, length: int, /) -> bytes:
+        data = b""
+        while not data:
+            if self._frame.eof:
+                if not (packed := self._frame.unused_data or self._file.read(io.DEFAULT_BUFFER_SIZE)):
+                    break
+                self._frame, self.frames = self._new_frame(), self.frames + 1
+                if self.frames > FRAMES_MAX:
+                    raise FileError("The record has too many ZSTD frames")
+            elif not self._frame.needs_input:
+                packed = b""
+            elif not (packed := self._file.read(io.DEFAULT_BUFFER_SIZE)):
+                raise EOFError("it ends within a frame")
+            data = self._frame.decompress(packed, length)
+        return data
+
+    def readable(self) -> bool:
+        """Always."""
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        """Fill the start of the buffer."""
+        try:
+            data = self._read(len(buffer))
+        except self._errors as error:
+            raise FileError(f"The file is not valid {self._compression}: {error}") from error
+        buffer[: len(data)] = data
+        return len(data)
+
+
+def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
+    """The decoded content. Raises FileError, and reading it may raise UnicodeError.
+
+    A byte order mark overrides `encoding`. Invalid bytes become surrogates, so that they spoil only their own row.
+    """
+    start = content.peek(4)
+    if (compression := compression_of(start)) != "NONE":
+        raise FileError(f"The file is compressed with {compression}")
+    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        encoding = "utf-32" if start.startswith(codecs.BOM_UTF32_LE) else "utf-16"
+    elif start.startswith(codecs.BOM_UTF8) or not encoding:
+        encoding = "utf-8-sig"
+    return io.TextIOWrapper(content, encoding, errors="surrogateescape", newline="")
+
+
+def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) -> Iterator[str]:
+    """The lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
+
+    A line longer than `cut_at` comes in pieces. Without that, one of more than `RECORD_BYTES_MAX` is an error.
+    """
+    text = text_of(content, encoding)
+    try:
+        while line := text.readline(cut_at or RECORD_BYTES_MAX + 1):
+            if len(line) > RECORD_BYTES_MAX and not cut_at:
+                raise FileError(RECORD_TOO_LARGE)
+            yield line
+    except UnicodeError as error:
+        raise FileError(f"The file is not valid {text.encoding}") from error
+
+
+def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[str]]:
+    """The first lines (fewer if they are long), and all lines. A FileError is raised after the lines before it."""
+    start: list[str] = []
+
+    def replay(error: FileError) -> Iterator[str]:
+        yield from start
+        raise error
+
+    try:
+        length = 0
+        for line in islice(lines, count):
+            start.append(line)
+            if (length := length + len(line)) > RECORD_BYTES_MAX:
+                break
+    except FileError as error:
+        return start, replay(error)
+    return start, chain(start, lines)
+
+
+def is_decoded(text: str) -> bool:
+    """Whether text from `text_lines` had no invalid bytes."""
+    return text.isascii() or text.encode(errors="replace").decode() == text

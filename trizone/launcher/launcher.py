@@ -1,0 +1,372 @@
+"""`trizone up`: a cluster on one machine, one process per service.
+
+The launcher acts only as a supervisor and health checker; the services do not depend on it. It writes their settings
+files, runs `trizone router|storagenode|autoadmin --config FILE`, restarts processes that die, and stops them in order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ipaddress
+import os
+import signal
+import socket
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+
+from trizone.client.operator_access import FOLDER
+from trizone.cluster.ids import cluster_id
+from trizone.cluster.runtime.image import START_VARIABLE
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.errors import CommandError
+from trizone.launcher.access import access_of
+from trizone.launcher.composition import (
+    REPLICATOR,
+    ProcessSpec,
+    RegionPlan,
+    compose,
+    leaders_for,
+    ports_wanted,
+    with_settings,
+    write_settings,
+    zones_of,
+)
+from trizone.launcher.console import ConsoleListener
+from trizone.launcher.greeting import Started, greeting
+from trizone.launcher.log_tail import LogTail, follow
+from trizone.launcher.node_faults import serve_node_faults
+from trizone.launcher.options import UpOptions, check_options
+from trizone.launcher.readiness import wait_until_ready
+from trizone.launcher.supervisor import Child, Command
+from trizone.launcher.tls import make_certificates, secured
+from trizone.local import ports
+from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
+from trizone.local.discovery import announced
+from trizone.local.temporary import temporary_folder
+
+GRACE_S = {"router": 5.0, "replicator": 5.0, "storagenode": 10.0, "autoadmin": 5.0}
+"""The shutdown order, and each service's grace period."""
+PATIENCE_S = 15.0
+"""How long a start may take before the launcher says what it waits for."""
+REMOVED_CHECK_S = 2.0
+"""How often a start that is overdue looks for nodes that were removed from the cluster."""
+IMPATIENCE_S = 0.5
+"""A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
+
+
+def say(line: str) -> None:
+    """Print a progress line to standard error."""
+    with contextlib.suppress(OSError):  # a terminal that went away is no reason to stop
+        print(line, file=sys.stderr, flush=True)
+
+
+def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
+    """Run a cluster until SIGINT or SIGTERM; the command's exit code. Raises CommandError when it cannot start."""
+    with contextlib.ExitStack() as stack:
+        path = options.data
+        if options.ephemeral:
+            folder = stack.enter_context(temporary_folder())
+            path, options = folder / "data", options.with_temporary_key(folder / "cluster.key")
+        check_options(options, [path])
+        directory = DataDirectory(path)
+        directory.lock()
+        stack.callback(directory.unlock)
+        holder = stack.enter_context(ports.hold(options.port, options.host))
+        try:
+            cluster = found_or_founded(directory, options)
+            launcher = Launcher(directory, cluster, options, holder)
+        except OSError as error:
+            raise CommandError(f"{directory} cannot be written to: {error.strerror}.") from None
+        return asyncio.run(launcher.run(on_ready))
+
+
+def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFile:
+    """The cluster in the folder, grown if more nodes are asked for, or a new one.
+
+    Raises CommandError when the options contradict what the cluster is.
+    """
+    cluster = directory.cluster()
+    if cluster is None:
+        region = options.region or "us-east-1"
+        cluster = ClusterFile(cluster_id(SystemRandom()), region, zones_of(region), options.nodes_per_zone or 1)
+        cluster.auth, cluster.auto_admins = options.auth or "off", options.auto_admins or 1
+        cluster.tls = options.tls
+        directory.write_cluster(cluster)
+        return cluster
+    if options.region not in (None, cluster.region):
+        raise CommandError(f"The cluster in {directory} is of region {cluster.region}, which cannot be changed.")
+    wanted = options.nodes_per_zone or cluster.nodes_per_zone
+    if wanted < cluster.nodes_per_zone:
+        raise CommandError(
+            f"The cluster in {directory} has {cluster.nodes_per_zone} nodes per zone; nodes cannot be taken away here."
+        )
+    admins = options.auto_admins or cluster.auto_admins
+    if admins < cluster.auto_admins:
+        raise CommandError(
+            f"The cluster in {directory} has {cluster.auto_admins} auto-admins; they cannot be taken away here."
+        )
+    auth = options.auth or cluster.auth
+    tls = options.tls or cluster.tls
+    if (wanted, admins, auth, tls) != (cluster.nodes_per_zone, cluster.auto_admins, cluster.auth, cluster.tls):
+        cluster.nodes_per_zone, cluster.auto_admins, cluster.auth, cluster.tls = wanted, admins, auth, tls
+        directory.write_cluster(cluster)
+    return cluster
+
+
+class Launcher:
+    """One run of the cluster."""
+
+    def __init__(
+        self,
+        directory: DataDirectory,
+        cluster: ClusterFile,
+        options: UpOptions,
+        holder: socket.socket,
+        regions: RegionPlan | None = None,
+    ) -> None:
+        """`regions`: the cluster is one of several."""
+        self.region = cluster.region
+        self._directory = directory
+        self._options = options
+        self._host, self._port = holder.getsockname()
+        self._log = directory.logs / "launcher.log"
+        wanted = ports_wanted(cluster, options.routers)
+        if regions is not None:
+            wanted[REPLICATOR] = ("metrics",)
+        chosen = ports.choose(wanted, directory.ports())
+        directory.write_ports(chosen)
+        leaders = options.leaders or leaders_for(cluster, len(os.sched_getaffinity(0)))
+        self._access = access_of(
+            cluster.auth, cluster.cluster_id, directory.path, options.key_file, options.credentials
+        )
+        self._members = compose(
+            cluster,
+            directory.path,
+            chosen,
+            options.routers,
+            self._port,
+            leaders,
+            self._access,
+            regions,
+            options.replace_after,
+            self._host,
+        )
+        settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
+        self._enforces = settings.get("auth", self._access.auth) == "enforce"
+        self._console: ConsoleListener | None = None
+        if options.console:
+            self._console = ConsoleListener(options.console_port, options.port and self._port, enforces=self._enforces)
+            settings.setdefault("console_url", self._console.url)
+        self._members = [with_settings(member, settings) for member in self._members]
+        self._certificates = directory.path / FOLDER if cluster.tls else None
+        if self._certificates is not None:
+            make_certificates(self._certificates, cluster.cluster_id, options.host)
+            self._members = [secured(member, self._certificates) for member in self._members]
+        self._run = RunFile(self.endpoint, os.getpid(), [member.record for member in self._members])
+        self._children = {member.name: self._child(member) for member in self._members}
+        if self._console is not None:
+            self._children["console"] = self._console_child(self._console)
+        self._removed: set[str] = set()
+        self._asked_to_stop = 0.0
+        self._run_file_is_old = False
+        self._stop = asyncio.Event()
+        self.is_ready = asyncio.Event()
+
+    @property
+    def endpoint(self) -> str:
+        """Where clients connect."""
+        host = ports.HOST if self._host == ports.ALL_ADDRESSES else self._options.host
+        return f"http{'s' if self._certificates else ''}://{host}:{self._port}"
+
+    @property
+    def started(self) -> Started:
+        """What the greeting says about this cluster."""
+        nodes = sum(process.role == "storagenode" for process in self._run.processes)
+        console = self._console.link if self._console else ""
+        return Started(
+            self.region, self.endpoint, self._directory.path, nodes, self._enforces, self._certificates, console
+        )
+
+    def _say(self, line: str) -> None:
+        """Report an event on the terminal and in launcher.log, which is all that a detached launcher has."""
+        say(line)
+        self._record("warning", line)
+
+    def _record(self, level: str, line: str) -> None:
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        with contextlib.suppress(OSError), self._log.open("a", encoding="utf-8", errors="replace") as file:
+            file.write(f"{now} {level:7} launcher {line}\n")
+
+    def _child(self, member: ProcessSpec) -> Child:
+        settings = write_settings(self._directory, member)
+        command = Command(
+            member.name,
+            [sys.executable, "-P", "-m", "trizone", member.record.role, "--config", str(settings)],
+            self._directory.logs / f"{member.name}.log",
+            inherit=(self._directory.lock_descriptor,),
+            environment={"PYTHONPATH": _import_path()} | ({START_VARIABLE: "1"} if self._options.container else {}),
+            spare=member.record.role == "storagenode",
+        )
+        return Child(command, self._say, lambda: self._publish(member))
+
+    def _console_child(self, console: ConsoleListener) -> Child:
+        environment = {"PYTHONPATH": _import_path()}
+        if self._certificates is not None:
+            environment["AWS_CA_BUNDLE"] = str(self._certificates / "ca.pem")
+        return Child(
+            console.command(self.endpoint, self.region, self._directory.logs, environment), self._say, lambda: None
+        )
+
+    def _is_unfit(self, name: str) -> bool:
+        return name in self._removed or bool(self._children[name].unfit)
+
+    def _too_few_run(self) -> bool:
+        """Whether too many storage nodes have unusable data for the cluster to serve."""
+        spare = [child for child in self._children.values() if child.command.spare]
+        return 2 * sum(bool(child.unfit) for child in spare) > len(spare)
+
+    def _publish(self, member: ProcessSpec) -> None:
+        if not self.is_ready.is_set() and self._too_few_run():
+            self._stop.set()
+        member.record.pid = self._children[member.name].pid
+        try:
+            self._directory.write_run(self._run)
+            self._run_file_is_old = False
+        except OSError as error:  # a full disk must not end the supervision
+            if not self._run_file_is_old:
+                say(f"{self._directory} cannot be written to: {error.strerror}. What `trizone status` says is old.")
+            self._run_file_is_old = True
+
+    async def run(self, on_ready: Callable[[], None] = lambda: None) -> int:
+        """Start everything, report, wait for the end, stop everything; the exit code."""
+        on_signals(self.on_signal)
+        greeter = asyncio.create_task(self._greet(on_ready))
+        try:
+            return await self.serve()
+        finally:
+            greeter.cancel()
+
+    async def _greet(self, on_ready: Callable[[], None]) -> None:
+        await self.is_ready.wait()
+        announce_ready(greeting(self.started, self._options), on_ready)
+
+    async def serve(self) -> int:
+        """Like `run`, but the caller handles signals. Raises CommandError."""
+        logs = [LogTail(child.command.name, child.command.log, say) for child in self._children.values()]
+        logs.append(LogTail("launcher", self._log, lambda _: None))
+        tails = Tasks().restarting("log_tail", lambda: follow(logs))
+        self._record("info", f"starting at {self.endpoint}")
+        tasks = [asyncio.create_task(self._keep(child)) for child in self._children.values()]
+        nodes = {name: child for name, child in self._children.items() if child.command.spare}
+        node_faults = serve_node_faults(self._members[0].settings.cluster_id, nodes)
+        try:
+            async with announced(self._host, self._port, self._directory.path), node_faults:
+                await self._start_up()
+                await self._stop.wait()
+        finally:
+            await self._shut_down()
+            await asyncio.gather(*tasks)
+            tails.cancel()
+            self._directory.clear_run()
+            self._record("info", "stopped")
+        failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
+        if self._too_few_run():
+            failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
+        if failures:
+            raise CommandError(failures[0])
+        return 0
+
+    def end(self) -> None:
+        """Begin a graceful shutdown."""
+        self._stop.set()
+
+    def on_signal(self) -> None:
+        """Shut down gracefully, or immediately on a repeated signal."""
+        now = time.monotonic()
+        if not self._stop.is_set():
+            self._stop.set()
+            self._asked_to_stop = now
+        elif now - self._asked_to_stop > IMPATIENCE_S:
+            for child in self._children.values():
+                child.kill()
+
+    async def _keep(self, child: Child) -> None:
+        """Supervise a child. Unusable settings end the whole run, because the user has to fix them."""
+        try:
+            await child.run()
+        except Exception:
+            self._stop.set()
+            raise
+        if child.failure:
+            self._stop.set()
+
+    async def _start_up(self) -> None:
+        """Report when the cluster is ready, unless it is stopped before."""
+        waiting = list(self._run.processes)
+        ready = asyncio.create_task(wait_until_ready(tuple(waiting), waiting, self._is_unfit))
+        stop = asyncio.create_task(self._stop.wait())
+        leaving_out = Tasks().restarting("removed_nodes", lambda: self._leave_out_removed(waiting))
+        try:
+            while not ready.done() and not stop.done():
+                done, _ = await asyncio.wait((ready, stop), timeout=PATIENCE_S, return_when=asyncio.FIRST_COMPLETED)
+                if not done:
+                    names = ", ".join(process.name for process in waiting)
+                    self._say(f"Still waiting for {names}; their logs are in {self._directory.logs}.")
+        finally:
+            stop.cancel()
+            ready.cancel()
+            leaving_out.cancel()
+        if not self._stop.is_set():
+            self.is_ready.set()
+
+    async def _leave_out_removed(self, waiting: list[ProcessRecord]) -> None:
+        """Stop the nodes that were removed from the cluster: auto-admin never counts them as live."""
+        while True:
+            routers_serve = all(process.role != "router" for process in waiting)
+            await asyncio.sleep(REMOVED_CHECK_S)
+            if not routers_serve:
+                continue
+            from trizone.launcher.removed_nodes import removed_nodes  # loads gRPC, which an ordinary start does without
+
+            for node in await removed_nodes(self._members):
+                if node.name not in self._removed:
+                    self._run.processes = [each for each in self._run.processes if each.name != node.name]
+                    await self._children[node.name].stop(GRACE_S["storagenode"])
+                    self._removed.add(node.name)
+                    self._say(
+                        f"{node.name} was removed from the cluster and stays stopped. "
+                        f"If you delete {node.data}, it joins as a new node at the next start."
+                    )
+
+    async def _shut_down(self) -> None:
+        """Stop routers first, to end the requests; then nodes, which hand over and flush; then auto-admin."""
+        if self._console is not None:
+            await self._children["console"].stop(GRACE_S["router"])
+        for role, grace_s in GRACE_S.items():
+            names = [member.name for member in self._members if member.record.role == role]
+            await asyncio.gather(*(self._children[name].stop(grace_s) for name in names))
+
+
+def on_signals(stop: Callable[[], None]) -> None:
+    """Call `stop` when the process is asked to end."""
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        loop.add_signal_handler(number, stop)
+
+
+def announce_ready(text: str, on_ready: Callable[[], None]) -> None:
+    """Print the greeting and call `on_ready`, also if nobody reads the output any more."""
+    with contextlib.suppress(OSError):
+        print(text, flush=True)
+    on_ready()
+
+
+def _import_path() -> str:
+    """PYTHONPATH for children: our packages first. With `-P` never the user's folder, which may hold a `router` too."""
+    home = str(Path(__file__).resolve().parents[2])
+    return os.pathsep.join([home, *filter(None, [os.environ.get("PYTHONPATH")])])

@@ -1,0 +1,69 @@
+"""The argument parser of all commands: one-line errors that suggest the closest name."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from trizone.cluster.runtime.text_files import closest, suggestion
+
+SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": "create"}
+"""What other tools call our commands."""
+
+
+class Parser(argparse.ArgumentParser):
+    """Answers wrong arguments with one line and exit code 2."""
+
+    def error(self, message: str, meant: str | None = None) -> NoReturn:
+        """Print the error and exit."""
+        sys.stderr.write(f"{self.prog}: {message.rstrip('.')}.{suggestion(meant)} See {self.prog} --help.\n")
+        sys.exit(2)
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Refuse unknown options here, where the options of the subcommand are known."""
+        parsed, unknown = super().parse_known_args(args, namespace)
+        if unknown:
+            options = {option.lstrip("-"): option for option in self._option_string_actions}
+            meant = closest(unknown[0].partition("=")[0].lstrip("-"), options)
+            self.error(f"unrecognized arguments: {' '.join(unknown)}", options.get(meant or ""))
+        return parsed, unknown
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        try:
+            super()._check_value(action, value)
+        except argparse.ArgumentError as error:
+            choices = [str(choice) for choice in action.choices or ()]
+            meant = SYNONYMS[value] if SYNONYMS.get(value) in choices else closest(str(value), choices)
+            is_command = action.nargs == argparse.PARSER
+            self.error(f"there is no command {value!r}" if is_command else str(error), meant)
+
+
+def number_between(low: int, high: int) -> Callable[[str], int]:
+    """An argument type: a whole number from `low` to `high`."""
+
+    def number(text: str) -> int:
+        value = int(text)
+        if not low <= value <= high:
+            raise argparse.ArgumentTypeError(f"{value} is not between {low} and {high}")
+        return value
+
+    return number
+
+
+def byte_size(text: str) -> int:
+    """An argument type: a positive number of bytes, with an optional decimal or binary unit."""
+    if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?", text.lower()):
+        size = round(float(found[1]) * (1024 if found[3] else 1000) ** " kmgt".index(found[2] or " "))
+        if 0 < size < 2**63:
+            return int(size)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a size, such as 5000000, 500MB or 1GiB")
+
+
+def region_name(text: str) -> str:
+    """An argument type: the name of a region."""
+    if not text or not all(character.isascii() and (character.isalnum() or character == "-") for character in text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not the name of a region, such as eu-central-1")
+    return text

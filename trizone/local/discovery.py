@@ -1,0 +1,61 @@
+"""Finds the data directory of a `trizone up` on this machine by the address of its endpoint.
+
+The launcher listens on an abstract Unix socket named after that address. Like the port, the name belongs to one network
+namespace and is released when the process dies, so it is never stale. Both ends talk only to their own user.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ipaddress
+import os
+import socket
+import struct
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+from trizone.local.ports import ALL_ADDRESSES
+
+ANSWER_S = 5.0
+_CREDENTIALS = struct.Struct("iII")  # struct ucred: pid, uid, gid
+
+
+def _name(host: str, port: int) -> str:
+    return f"\0trizone-up/{host}:{port}"
+
+
+def is_own_user(connection: socket.socket) -> bool:
+    """Whether this user owns the other end of a Unix socket."""
+    _, user, _ = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
+    return bool(user == os.geteuid())
+
+
+@contextlib.asynccontextmanager
+async def announced(host: str, port: int, data: Path) -> AsyncIterator[None]:
+    """Let `find_directory` find `data` while the block runs."""
+
+    def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if is_own_user(writer.get_extra_info("socket")):
+            writer.write(os.fsencode(data))
+        writer.close()
+
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(OSError):  # commands still find the cluster with --data
+            stack.callback((await asyncio.start_unix_server(answer, _name(host, port))).close)
+        yield
+
+
+def find_directory(host: str, port: int) -> Path | None:
+    """The data directory of this user's launcher that serves the address, if there is one."""
+    try:
+        address = socket.gethostbyname(host)
+    except (OSError, UnicodeError):
+        return None
+    for listening in [address, ALL_ADDRESSES] if ipaddress.ip_address(address).is_loopback else [address]:
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(ANSWER_S)
+            connection.connect(_name(listening, port))
+            if is_own_user(connection) and (answer := connection.recv(8192)):
+                return Path(os.fsdecode(answer))
+    return None

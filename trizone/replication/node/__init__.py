@@ -1,0 +1,1 @@
+"""What all replicas of a node share: deadlines and the pace of elections."""

@@ -1,0 +1,53 @@
+"""A replicator's process: reads settings and wires up the real clock, randomness and network."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+
+from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.monitoring.status_server import StatusServer
+from trizone.cluster.monitoring.telemetry import process_registry
+from trizone.cluster.net.grpc_security import security_of
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.process import run_service, until_stopped
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.security.access import REPLICATOR
+from trizone.cluster.settings import ReplicatorSettings
+from trizone.replicator.service import Replicator
+from trizone.replicator.status import ReplicatorMetrics
+
+_log = logging.getLogger("replicator")
+
+
+async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
+    """Serve until `stop` is set. Raises OSError when a port is taken."""
+    clock = SystemClock()
+    transport = GrpcTransport(security_of(settings, REPLICATOR, clock.wall))
+    faults = FaultAgent(settings, transport)
+    replicator = Replicator(settings, faults.transport, clock, SystemRandom())
+    registry = process_registry()
+    status = StatusServer(registry, lambda: replicator.ready)
+    try:
+        await faults.start()
+        await replicator.start()
+        registry.register(ReplicatorMetrics(replicator))
+        await status.start(settings.metrics_listen)
+        _log.info("replicator of %s serves at %s", settings.region, replicator.address)
+        await until_stopped(stop, replicator.catalog.refused())
+    finally:
+        await replicator.stop()
+        await faults.stop()
+        await status.stop()
+        await transport.close()
+
+
+def main() -> int:
+    """Run the process and return its exit code."""
+    return run_service("replicator", ReplicatorSettings, serve)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

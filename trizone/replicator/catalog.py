@@ -1,0 +1,64 @@
+"""The replicator's client for its own region's catalog, which it polls and changes through auto-admin."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
+from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.errors import unavailable
+from trizone.dynamo.table import Table, encode_table
+
+ATTEMPTS_MAX: Final = 20
+PAUSE_SECONDS: Final = 0.05
+
+
+class RegionCatalog(CatalogClient):
+    """The replicator refreshes it in every round, so it needs no watch."""
+
+    @property
+    def known(self) -> bool:
+        """Whether there is a view that names storage nodes: an auto-admin that has lost its disk has none."""
+        return bool(self._topology.nodes)
+
+    async def _ask(self) -> bool:
+        answered = await self._ask_leader(COPY_TIMEOUT)
+        if not answered or not self.known:
+            await self._ask_nodes(COPY_TIMEOUT)
+        return answered
+
+    def global_tables(self) -> list[Table]:
+        """All global tables, in order of their names."""
+        topology = self._topology
+        tables = [topology.table_named(name) for name in topology.table_names()]
+        return [table for table in tables if table is not None and table.region]
+
+    async def drop_tombstones(self, tables: list[int]) -> None:
+        """Drop the tombstones of these deleted tables. Raises ApiError."""
+        await self._submit("Admin/DropTombstones", admin_pb2.TableRequest(tombstones=tables))
+
+
+async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Table], Table]) -> Table | None:
+    """Apply `change` to the table by compare-and-set, retrying on conflict.
+
+    Returns None if the table does not exist. Raises ApiError from `change` or from auto-admin.
+    """
+    for _ in range(ATTEMPTS_MAX):
+        table = catalog.topology.table_named(name)
+        if table is None:
+            return None
+        record = catalog.topology.tables[table.id]
+        changed = change(record.table)
+        if changed == record.table:
+            return changed
+        try:
+            await catalog.update_table(name, encode_table(changed), record.table.schema_version, record.version)
+        except Conflict:
+            await asyncio.sleep(PAUSE_SECONDS)
+            await catalog.refresh()
+            continue
+        return catalog.topology.table_named(name)
+    raise unavailable(f"Table {name} was changed by others time and again")

@@ -1,0 +1,283 @@
+"""Anti-entropy: compares a table with another region's copy and repairs differences by last writer wins.
+
+Regions compare checksums of hash ranges and subdivide those that differ. For the smallest ranges they exchange rows,
+and each keeps the winners. A differing range is first rechecked after a pause, because changes in flight also cause
+differences. Under steady writes some remain, so only a repair of a write that replication had delivered is an error.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import pairwise
+from typing import Final
+
+from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.key_range import KeyRange
+from trizone.cluster.requests.call import Call, PartitionSplitError
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.keys import HASH_SIZE
+from trizone.dynamo.regions import replica_of
+from trizone.dynamo.table import Table
+from trizone.replicator.apply import ApplyCaller, NotInRegionError, mend, named_table
+from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
+
+FIRST_RANGES: Final = 16
+CUT: Final = 16
+"""A differing range is split into this many parts."""
+SMALL_ITEMS: Final = 200
+"""A range with at most this many items is repaired as a whole."""
+AGAIN_SECONDS: Final = 1.0
+SLOWER_PEER: Final = 4
+"""The other region may take this many times as long for its checksums, on top of the usual timeout."""
+_ALL_STAMPS: Final = 1 << 64
+_HASHES: Final = 1 << 8 * HASH_SIZE
+_MODULUS: Final = 1 << 128
+
+_Rows = Sequence[storage_pb2.RegionalRow]
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class HashRange:
+    """Hashes from `low` to `high`, both included, as numbers."""
+
+    low: int
+    high: int
+
+    def cut(self, parts: int) -> list[HashRange]:
+        """Split the range into parts of nearly equal length."""
+        size = self.high - self.low + 1
+        bounds = [self.low + size * part // parts for part in range(parts + 1)]
+        return [HashRange(low, high - 1) for low, high in pairwise(bounds) if low < high]
+
+    def to_wire(self) -> regions_pb2.Range:
+        """The range as a protobuf message."""
+        return regions_pb2.Range(low=self.low.to_bytes(HASH_SIZE, "big"), high=self.high.to_bytes(HASH_SIZE, "big"))
+
+
+WHOLE: Final = HashRange(0, _HASHES - 1)
+
+
+@dataclass(frozen=True, slots=True)
+class RangeSum:
+    """What a range holds: the sum of the hashes of its items, and how many there are."""
+
+    sum: bytes
+    items: int
+
+
+@dataclass(slots=True)
+class _Repair:
+    """Counts the items that a region lacked although their stamp is not above `delivered`."""
+
+    delivered: int = _ALL_STAMPS
+    diverged: int = 0
+
+    async def mend(self, rows: _Rows, write: Callable[[_Rows], Awaitable[int]]) -> int:
+        """Write the rows, and return how many won."""
+        old = [row for row in rows if row.stamp <= self.delivered]
+        new = [row for row in rows if row.stamp > self.delivered]
+        won = await write(old) if old else 0
+        self.diverged += won
+        return won + (await write(new) if new else 0)
+
+
+class Comparer:
+    """Compares this region's tables with others', and answers those that compare theirs with this one's."""
+
+    def __init__(
+        self,
+        region: str,
+        topology: Callable[[], Topology],
+        requests: ApplyCaller,
+        peers: PeerRegions,
+        sleep: Callable[[float], Awaitable[None]],
+        delivered: Callable[[Table], Awaitable[int]],
+    ) -> None:
+        """`delivered` is `Horizon.delivered`."""
+        self._delivered = delivered
+        self._region = region
+        self._topology = topology
+        self._requests = requests
+        self._peers = peers
+        self._sleep = sleep
+
+    # --- requests from other regions ---
+
+    async def tell_digest(self, request: regions_pb2.DigestRequest) -> regions_pb2.DigestReply:
+        """Regions/Digest."""
+        reply = regions_pb2.DigestReply()
+        try:
+            table = named_table(self._topology(), self._region, request.table)
+            for each in request.ranges:
+                found = await self._sum_here(table, each)
+                reply.sums.append(found.sum)
+                reply.items.append(found.items)
+        except (NotInRegionError, ApiError) as error:
+            return regions_pb2.DigestReply(error=str(error))
+        return reply
+
+    async def tell_rows(self, request: regions_pb2.RowsRequest) -> regions_pb2.RowsReply:
+        """Regions/Rows."""
+        try:
+            table = named_table(self._topology(), self._region, request.table)
+            return await self._rows_here(table, request.range, request.after, tombstones=request.tombstones)
+        except (NotInRegionError, ApiError) as error:
+            return regions_pb2.RowsReply(error=str(error))
+
+    # --- comparing ---
+
+    async def compare(self, table: Table, region: str) -> regions_pb2.Comparison:
+        """Compare with one region and repair the differences. Peer failures do not raise."""
+        result = regions_pb2.Comparison(region=region)
+        theirs, own = replica_of(table, region), replica_of(table, self._region)
+        if theirs is None or own is None:
+            result.error = f"Region {region} has no replica of the table"
+            return result
+        name = regions_pb2.TableName(
+            region=self._region, to_region=region, table=table.name, since=theirs.since, life=own.since
+        )
+        repair = _Repair()
+        try:
+            await self._compare(table, name, result, repair)
+        except (PeerError, NotInRegionError, ApiError) as error:
+            result.error = str(error)
+        if repair.diverged:
+            _log.error(
+                "table %s differed from region %s's in %d ranges: %d items mended here, %d there",
+                table.name,
+                region,
+                result.differing,
+                result.mended_here,
+                result.mended_there,
+            )
+        elif result.differing:
+            _log.debug("table %s differed from region %s's only by writes in flight", table.name, region)
+        return result
+
+    async def _compare(
+        self, table: Table, name: regions_pb2.TableName, result: regions_pb2.Comparison, repair: _Repair
+    ) -> None:
+        waiting = await self._differing(table, name, WHOLE.cut(FIRST_RANGES), result, count=True)
+        small: list[HashRange] = []
+        while waiting:
+            range_, items = waiting.pop(0)
+            parts = range_.cut(CUT) if items > SMALL_ITEMS else []
+            if len(parts) > 1:
+                waiting += await self._differing(table, name, parts, result)
+            else:
+                small.append(range_)
+        if not small:
+            return
+        await self._sleep(AGAIN_SECONDS)
+        if differing := await self._differing(table, name, small, result):
+            with contextlib.suppress(ApiError, PeerError):  # then every repair counts
+                repair.delivered = await self._delivered(table)
+        for range_, _ in differing:
+            result.differing += 1
+            await self._mend(table, name, range_, result, repair)
+
+    async def _differing(
+        self,
+        table: Table,
+        name: regions_pb2.TableName,
+        ranges: list[HashRange],
+        result: regions_pb2.Comparison,
+        *,
+        count: bool = False,
+    ) -> list[tuple[HashRange, int]]:
+        """The ranges that differ, each with the larger number of items in it."""
+        wire = [range_.to_wire() for range_ in ranges]
+        request = regions_pb2.DigestRequest(table=name, ranges=wire)
+        now = asyncio.get_running_loop().time
+        began, own = now(), [await self._sum_here(table, each) for each in wire]
+        seconds = CALL_SECONDS + SLOWER_PEER * (now() - began)
+        reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, seconds)
+        if reply.error or len(reply.sums) != len(ranges):
+            raise PeerError(reply.error or f"Region {name.to_region} left ranges out")
+        found = []
+        for range_, here, sum_, items in zip(ranges, own, reply.sums, reply.items, strict=True):
+            result.ranges += 1
+            if count:
+                result.items_here += here.items
+                result.items_there += items
+            if here != RangeSum(sum_, items):
+                found.append((range_, max(items, here.items)))
+        return found
+
+    async def _sum_here(self, table: Table, range_: regions_pb2.Range) -> RangeSum:
+        async def sum_of(partition: Partition) -> tuple[int, int]:
+            total, items, after = 0, 0, b""
+            while True:
+                digest = storage_pb2.Digest(low=range_.low, high=range_.high, after=after)
+                reply = (await self._requests.call(Call.to(partition, table, digest))).digest
+                total, items, after = total + int.from_bytes(reply.sum, "big"), items + reply.items, reply.after
+                if not after:
+                    return total, items
+
+        sums = await fan_out(self._requests, table.id, sum_of, KeyRange.of_hashes(range_.low, range_.high))
+        total = sum(total for total, _ in sums) % _MODULUS
+        return RangeSum(total.to_bytes(16, "big"), sum(items for _, items in sums))
+
+    # --- repair ---
+
+    async def _mend(
+        self,
+        table: Table,
+        name: regions_pb2.TableName,
+        range_: HashRange,
+        result: regions_pb2.Comparison,
+        repair: _Repair,
+    ) -> None:
+        """Exchange the range's rows in both directions, deletes first."""
+        wire = range_.to_wire()
+        for tombstones in (True, False):
+            after, more = b"", True
+            while more:
+                request = regions_pb2.RowsRequest(table=name, range=wire, after=after, tombstones=tombstones)
+                theirs = await self._peers.call(name.to_region, "Rows", request, regions_pb2.RowsReply)
+                if theirs.error:
+                    raise PeerError(theirs.error)
+                result.mended_here += await repair.mend(theirs.rows, partial(self._mend_here, table, theirs.read_ms))
+                after, more = theirs.after, bool(theirs.after)
+            after, more = b"", True
+            while more:
+                mine = await self._rows_here(table, wire, after, tombstones=tombstones)
+                result.mended_there += await repair.mend(mine.rows, partial(self._mend_there, name, mine.read_ms))
+                after, more = mine.after, bool(mine.after)
+
+    async def _mend_here(self, table: Table, read_ms: int, rows: _Rows) -> int:
+        return (await mend(self._requests, self._topology(), table, rows, read_ms)).won
+
+    async def _mend_there(self, name: regions_pb2.TableName, read_ms: int, rows: _Rows) -> int:
+        request = regions_pb2.MendRequest(table=name, rows=rows, read_ms=read_ms)
+        reply = await self._peers.call(name.to_region, "Mend", request, regions_pb2.MendReply)
+        if reply.error:
+            raise PeerError(reply.error)
+        return reply.won
+
+    async def _rows_here(
+        self, table: Table, range_: regions_pb2.Range, after: bytes, *, tombstones: bool
+    ) -> regions_pb2.RowsReply:
+        """The next rows of a range, of the first partition that has any."""
+        end = KeyRange.of_hashes(range_.low, range_.high).high
+        read = storage_pb2.ReadRange(low=range_.low, high=range_.high, after=after, tombstones=tombstones)
+        for partition in self._requests.topology.partitions_of(table.id):
+            if partition.high <= max(range_.low, after) or end <= partition.low:
+                continue
+            try:
+                reply = (await self._requests.call(Call.to(partition, table, read))).range
+            except PartitionSplitError:
+                return await self._rows_here(table, range_, after, tombstones=tombstones)
+            if reply.rows:
+                last = reply.rows[-1].key if partition.high < end else reply.after
+                return regions_pb2.RowsReply(rows=reply.rows, after=last, read_ms=reply.read_ms)
+        return regions_pb2.RowsReply()

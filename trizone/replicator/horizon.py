@@ -1,0 +1,180 @@
+"""Garbage-collects item tombstones.
+
+Each region reports the stamp up to which every other region has all its past and future writes. Up to the minimum of
+these stamps, every delete and every write that it supersedes has been applied everywhere, so no item can be
+resurrected. Tombstones stay a little longer, so that rows in a running comparison are not mistaken for new ones.
+
+This does not cover tombstones from removed regions, whose writes may have reached only some regions. Those are deleted
+once the table has compared equal with all other regions, or no other region is left.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.requests.call import Call
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.regions import readers_of, replica_of
+from trizone.dynamo.table import Table
+from trizone.replicator.apply import NotInRegionError, named_table
+from trizone.replicator.peers import PeerError, PeerRegions
+
+ROUND_SECONDS_MAX: Final = 30.0
+ROUNDS_PER_DELAY: Final = 10
+SETTLE_SECONDS: Final = 1.0
+"""Enough for a partition to apply an entry and to record what a region has confirmed."""
+SLICES_MAX: Final = 1_000
+"""Maximum delete requests per partition and round. The next round continues from there."""
+
+_log = logging.getLogger(__name__)
+
+
+class HorizonCaller(Protocol):
+    """The awaitable interface of the request executor."""
+
+    async def call(self, call: Call) -> storage_pb2.Reply:
+        """The reply, never a refusal. Raises ApiError."""
+        ...
+
+
+class HorizonCatalog(Protocol):
+    """The region's own catalog."""
+
+    @property
+    def topology(self) -> Topology:
+        """The newest view."""
+        ...
+
+    def global_tables(self) -> list[Table]:
+        """All global tables."""
+        ...
+
+
+class Horizon:
+    """Collects the tombstones of this region's tables.
+
+    `delay`: seconds that a tombstone stays after every region has it. `equal(table)`: whether the table has compared
+    equal in all regions since a region last left it.
+    """
+
+    def __init__(
+        self,
+        region: str,
+        catalog: HorizonCatalog,
+        requests: HorizonCaller,
+        peers: PeerRegions,
+        clock: Clock,
+        delay: float,
+        equal: Callable[[Table], bool],
+    ) -> None:
+        self._region = region
+        self._catalog = catalog
+        self._requests = requests
+        self._peers = peers
+        self._clock = clock
+        self._delay = delay
+        self._equal = equal
+        self._found: dict[int, deque[tuple[float, int]]] = {}  # (time, stamp) pairs by table
+
+    @property
+    def pause(self) -> float:
+        """Seconds between two rounds."""
+        return min(ROUND_SECONDS_MAX, self._delay / ROUNDS_PER_DELAY)
+
+    async def tell(self, request: regions_pb2.HorizonRequest) -> regions_pb2.HorizonReply:
+        """Regions/Horizon."""
+        try:
+            table = named_table(self._catalog.topology, self._region, request.table)
+            settled, _ = await self._settled_here(table, request.settle_ms)
+        except (NotInRegionError, ApiError) as error:
+            return regions_pb2.HorizonReply(error=str(error))
+        return regions_pb2.HorizonReply(
+            settled=[regions_pb2.Settled(region=region, stamp=stamp) for region, stamp in sorted(settled.items())]
+        )
+
+    async def round(self) -> None:
+        """Look at every table once."""
+        for table in self._catalog.global_tables():
+            try:
+                await self._round(table)
+            except (ApiError, PeerError) as error:
+                _log.debug("tombstones of table %s stay: %s", table.name, error)
+
+    async def _round(self, table: Table) -> None:
+        now = self._clock.boottime()
+        settle_ms = int((self._clock.wall() - self._delay / 2) * 1000)
+        _, tombstones = await self._settled_here(table, 0)
+        if not tombstones:
+            return
+        everywhere = await self._settled_everywhere(table, settle_ms)
+        found = self._found.setdefault(table.id, deque())
+        found.append((now, everywhere))
+        stamp = 0
+        while found and now - found[0][0] >= self._delay:
+            stamp = max(stamp, found.popleft()[1])
+        if stamp:
+            await self._let_go(table, stamp, orphans=not readers_of(table) or self._equal(table))
+
+    async def delivered(self, table: Table) -> int:
+        """A recent stamp up to which replication has delivered every write everywhere. Raises ApiError, PeerError."""
+        settle_ms = int(self._clock.wall() * 1000)
+        await self._settled_everywhere(table, settle_ms)  # this advances the clocks of idle partitions
+        await asyncio.sleep(SETTLE_SECONDS)
+        return await self._settled_everywhere(table, settle_ms)
+
+    async def _settled_everywhere(self, table: Table, settle_ms: int) -> int:
+        settled, _ = await self._settled_here(table, settle_ms)
+        stamps = list(settled.values())
+        for replica in readers_of(table):
+            stamps += await self._settled_there(table, replica.region, settle_ms)
+        return min(stamps, default=0) if readers_of(table) else settle_ms << 16  # nobody is left who could send
+
+    async def _settled_here(self, table: Table, settle_ms: int) -> tuple[dict[str, int], bool]:
+        """The stamp up to which each other region has this region's writes, and whether there are tombstones."""
+        settled: dict[str, int] = {}
+        tombstones = False
+        # A table that has lost all its other regions still says whether it holds tombstones.
+        regions = [(replica.region, replica.number) for replica in readers_of(table)] or [("", 0)]
+        for region, number in regions:
+            for partition in self._catalog.topology.partitions_of(table.id):
+                read = storage_pb2.ReadRegion(number=number, settle_ms=settle_ms)
+                reply = await self._requests.call(Call.to(partition, table, read))
+                state = reply.region
+                tombstones = tombstones or state.tombstones
+                if region:
+                    settled[region] = min(settled.get(region, state.settled), state.settled)
+        return settled, tombstones
+
+    async def _settled_there(self, table: Table, region: str, settle_ms: int) -> list[int]:
+        theirs, own = replica_of(table, region), replica_of(table, self._region)
+        assert theirs is not None
+        assert own is not None
+        request = regions_pb2.HorizonRequest(
+            table=regions_pb2.TableName(
+                region=self._region,
+                to_region=region,
+                table=table.name,
+                since=theirs.since,
+                life=own.since,
+            ),
+            settle_ms=settle_ms,
+        )
+        reply = await self._peers.call(region, "Horizon", request, regions_pb2.HorizonReply)
+        if reply.error:
+            raise PeerError(reply.error)
+        return [each.stamp for each in reply.settled] or [0]
+
+    async def _let_go(self, table: Table, stamp: int, *, orphans: bool) -> None:
+        for partition in self._catalog.topology.partitions_of(table.id):
+            for _ in range(SLICES_MAX):
+                drop = storage_pb2.DropTombstones(stamp=stamp, orphans=orphans)
+                reply = await self._requests.call(Call.to(partition, table, drop))
+                if not reply.write.more:
+                    break

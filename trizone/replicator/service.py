@@ -1,0 +1,277 @@
+"""Assembles a replicator from its parts, with an injected clock, randomness and network.
+
+Replicators are stateless: partition leaders keep the cursors, and auto-admin keeps the membership. Any number may run
+or crash. For each link, the leader lets one replicator read while the others stand by.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from google.protobuf.message import Message
+
+from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.net.transport import Handlers, Server, Transport
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.fan_out import fan_out
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.settings import ReplicatorSettings
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.regions import PRESENT, readers_of
+from trizone.dynamo.table import RegionReplica, Table
+from trizone.replicator.apply import RegionApplier
+from trizone.replicator.catalog import RegionCatalog
+from trizone.replicator.compare import Comparer
+from trizone.replicator.horizon import Horizon
+from trizone.replicator.link import Link, LinkKey, wanted_links
+from trizone.replicator.membership import RegionMembership
+from trizone.replicator.peers import PeerRegions
+from trizone.replicator.status import TableLink
+
+SCRUB_LOOK_SECONDS: Final = 5.0
+"""Maximum interval between checks for a due comparison."""
+SILENCE_SECONDS: Final = 2.0
+"""Timeout for a silent node with outstanding requests. It exceeds the long poll for changes."""
+
+Request = TypeVar("Request", bound=Message)
+
+
+class Replicator:
+    """Carries changes of one region's global tables to the others, and takes theirs."""
+
+    def __init__(self, settings: ReplicatorSettings, transport: Transport, clock: Clock, random: RandomSource) -> None:
+        self.settings = settings
+        self.clock = clock
+        self.region = settings.region
+        self.reader = random.below((1 << 63) - 1) + 1
+        self.peers = PeerRegions(transport, settings.peers)
+        self.catalog = RegionCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds)
+        self.catalog.region_levels = dict.fromkeys(self.peers.regions, 0)
+        self.requests = Executor(transport, self.catalog, clock, settings.cluster_id, silence=SILENCE_SECONDS)
+        self._transport = transport
+        self._links: dict[LinkKey, tuple[Link, asyncio.Task[None]]] = {}
+        self._tasks = Tasks()
+        self._server: Server | None = None
+        self._compared: dict[tuple[int, str], tuple[float, int, bool]] = {}
+        self._applier = RegionApplier(self.region, self.catalog, self.requests)
+        self._comparer = Comparer(
+            self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
+        )
+        self.membership = RegionMembership(
+            self.region,
+            self.catalog,
+            self.peers,
+            clock,
+            items=self._items,
+            filled=self._filled,
+            cut_off=self._cut_off,
+        )
+        self.horizon = Horizon(
+            self.region,
+            self.catalog,
+            self.requests,
+            self.peers,
+            clock,
+            settings.tombstone_seconds,
+            self._equal,
+        )
+
+    @property
+    def topology(self) -> Topology:
+        """The newest view of the region's own catalog, with the splits that it does not show yet."""
+        return self.requests.topology
+
+    @property
+    def address(self) -> str:
+        """Where it listens; empty before `start`."""
+        return "" if self._server is None else self._server.address
+
+    @property
+    def ready(self) -> bool:
+        """Whether it serves and has a catalog."""
+        return self._server is not None and self.catalog.known
+
+    # --- lifecycle ---
+
+    async def start(self) -> None:
+        """Listen and begin. Raises OSError when the port is taken."""
+        self._server = await self._transport.serve(self.settings.listen, self._handlers())
+        self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
+        self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.pause)
+        self._tasks.repeating("region_scrub", self._scrub, self._scrub_pause)
+
+    async def stop(self) -> None:
+        """End all links and stop listening."""
+        await self._tasks.stop()
+        self._links.clear()
+        server, self._server = self._server, None
+        if server is not None:
+            await server.stop()
+        await self.requests.close()
+        await self.catalog.close()
+
+    async def _membership_round(self) -> None:
+        await self.membership.round()
+        self.update_links()
+
+    def update_links(self) -> None:
+        """Start and stop links to match the catalog."""
+        wanted = wanted_links(self.catalog.global_tables(), self.topology, readers_of)
+        for key in [key for key in self._links if key not in wanted]:
+            self._links.pop(key)[1].cancel()
+        for key in sorted(wanted - self._links.keys()):
+            link = Link(key, self, asyncio.sleep)
+            self._links[key] = (link, self._tasks.restarting("region_link", link.run))
+
+    # --- callbacks for components ---
+
+    def _links_of(self, table: Table, replica: RegionReplica) -> list[Link]:
+        return [
+            link
+            for key, (link, _) in self._links.items()
+            if (key.table, key.region, key.since) == (table.id, replica.region, replica.since)
+        ]
+
+    async def _items(self, table: Table) -> int:
+        """How many items a table has here. Raises ApiError."""
+
+        async def count(partition: Partition) -> int:
+            return (await self.requests.call(Call.to(partition, table, storage_pb2.Statistics()))).statistics.items
+
+        return sum(await fan_out(self.requests, table.id, count))
+
+    def _filled(self, table: Table, replica: RegionReplica) -> bool:
+        """A child is filled only after its parent's part has arrived, so sealed partitions do not count."""
+        filled = {link.key.partition for link in self._links_of(table, replica) if link.state.filled}
+        return all(partition.id in filled for partition in self.topology.partitions_of(table.id))
+
+    def _cut_off(self, table: Table, replica: RegionReplica) -> bool:
+        return any(link.state.cut_off for link in self._links_of(table, replica))
+
+    def _equal(self, table: Table) -> bool:
+        """Whether every region was compared, and found equal, since the last change of membership."""
+        newest = _newest(table)
+        found = [self._compared.get((table.id, replica.region)) for replica in readers_of(table)]
+        return all(each is not None and each[1] == newest and each[2] for each in found)
+
+    # --- scrub ---
+
+    def _scrub_pause(self) -> float:
+        return min(SCRUB_LOOK_SECONDS, self.settings.scrub_interval)
+
+    async def _scrub(self) -> None:
+        """Compare what is due: each pair of regions once an interval, and after each change of membership."""
+        for table in self.catalog.global_tables():
+            for replica in readers_of(table):
+                if replica.state == "ACTIVE" and table.status == "ACTIVE" and self._is_due(table, replica):
+                    await self._compare(table, replica.region)
+
+    def _is_due(self, table: Table, replica: RegionReplica) -> bool:
+        at, newest, _ = self._compared.get((table.id, replica.region), (0.0, 0, False))
+        left = any(each.state not in PRESENT for each in table.replicas)
+        if newest != _newest(table) and left:
+            return True
+        if not at:
+            # The first comparison is due after one interval, and only one region of each pair runs it.
+            self._compared[table.id, replica.region] = (self.clock.boottime(), newest, False)
+            return False
+        return self.region < replica.region and self.clock.boottime() - at >= self.settings.scrub_interval
+
+    async def _delivered(self, table: Table) -> int:
+        return await self.horizon.delivered(table)
+
+    async def _compare(self, table: Table, region: str) -> regions_pb2.Comparison:
+        newest = _newest(table)
+        result = await self._comparer.compare(table, region)
+        equal = not result.error and not result.differing
+        self._compared[table.id, region] = (self.clock.boottime(), newest if not result.error else 0, equal)
+        return result
+
+    # --- endpoints ---
+
+    def _handlers(self) -> Handlers:
+        return Handlers(
+            unary={
+                "Regions/Exchange": partial(_serve, regions_pb2.ExchangeRequest, self.membership.exchange),
+                "Regions/Join": partial(_serve, regions_pb2.JoinRequest, self.membership.join),
+                "Regions/Tombstones": partial(
+                    _serve, regions_pb2.TombstonesRequest, self.membership.tombstones.receive
+                ),
+                "Regions/Apply": partial(_serve, regions_pb2.ApplyRequest, self._applier.apply),
+                "Regions/Mend": partial(_serve, regions_pb2.MendRequest, self._applier.mend),
+                "Regions/Digest": partial(_serve, regions_pb2.DigestRequest, self._comparer.tell_digest),
+                "Regions/Rows": partial(_serve, regions_pb2.RowsRequest, self._comparer.tell_rows),
+                "Regions/Horizon": partial(_serve, regions_pb2.HorizonRequest, self.horizon.tell),
+                "Regions/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
+                # The same for this region's routers, which have the join token but not the regions' token.
+                "Replicator/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
+                "Regions/Compare": partial(_serve, regions_pb2.CompareRequest, self._compare_now),
+            }
+        )
+
+    async def _status(self, request: regions_pb2.StatusRequest) -> regions_pb2.StatusReply:
+        if request.cluster_id != self.settings.cluster_id:
+            return regions_pb2.StatusReply()
+        return regions_pb2.StatusReply(
+            region=self.region,
+            replicator=self.settings.name,
+            links=[link.to_wire(self.now()) for link in self.table_links()],
+            peers=[
+                regions_pb2.PeerStatus(
+                    region=region,
+                    reachable=region not in self.peers.errors,
+                    last_error=self.peers.errors.get(region, ""),
+                )
+                for region in self.peers.regions
+            ],
+        )
+
+    async def _compare_now(self, request: regions_pb2.CompareRequest) -> regions_pb2.CompareReply:
+        if request.cluster_id != self.settings.cluster_id:
+            return regions_pb2.CompareReply(error="This replicator is of another cluster")
+        await self.catalog.refresh()
+        table = self.catalog.topology.table_named(request.table)
+        if table is None or not table.region:
+            return regions_pb2.CompareReply(error=f"There is no global table {request.table}")
+        return regions_pb2.CompareReply(
+            comparisons=[await self._compare(table, replica.region) for replica in readers_of(table)]
+        )
+
+    # --- for metrics ---
+
+    def now(self) -> float:
+        """Seconds since the epoch."""
+        return self.clock.wall()
+
+    def unreachable(self) -> list[str]:
+        """Regions that did not answer last."""
+        return sorted(self.peers.errors)
+
+    def table_links(self) -> list[TableLink]:
+        """All links by table and region, those included that have no partition yet."""
+        found = []
+        for table in self.catalog.global_tables():
+            for replica in table.replicas:
+                if replica.region != self.region and replica.state != "REMOVED":
+                    states = [link.state for link in self._links_of(table, replica)]
+                    found.append(TableLink(table.name, replica.region, replica.state, states))
+        return found
+
+
+def _newest(table: Table) -> int:
+    """When the membership changed last."""
+    return max((replica.since for replica in table.replicas), default=0)
+
+
+async def _serve(
+    kind: type[Request], handle: Callable[[Request], Coroutine[Any, Any, Message]], message: bytes
+) -> bytes:
+    request = kind()
+    request.ParseFromString(message)
+    return (await handle(request)).SerializeToString()

@@ -1,0 +1,94 @@
+"""Delivers the last membership of a deleted global table to its other regions.
+
+Regions exchange only the tables that they have. So a table that is deleted before another region has heard of a removal
+would take that news with it. Auto-admin therefore keeps a tombstone, until every linked region has acknowledged it.
+"""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+from typing import Final
+
+from trizone.cluster.features import Feature
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.regions import replica_of
+from trizone.dynamo.table import Table, decode_table, encode_table
+from trizone.dynamo.table_tombstones import with_tombstone
+from trizone.replicator.catalog import RegionCatalog, change_table
+from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
+
+REPEAT_SECONDS: Final = 2 * CALL_SECONDS
+"""A tombstone is delivered a second time after this delay, since a Join in flight may still create the replica."""
+BATCH_MAX: Final = 100
+
+_log = logging.getLogger(__name__)
+
+
+class Tombstones:
+    """Sends this region's tombstones and applies those of others. Every step may be repeated."""
+
+    def __init__(self, region: str, catalog: RegionCatalog, peers: PeerRegions, clock: Clock) -> None:
+        self._region = region
+        self._catalog = catalog
+        self._peers = peers
+        self._clock = clock
+        self._acknowledged: dict[tuple[int, str], list[float]] = {}  # by table id and region
+
+    async def receive(self, request: regions_pb2.TombstonesRequest) -> regions_pb2.TombstonesReply:
+        """Regions/Tombstones."""
+        reply = regions_pb2.TombstonesReply()
+        await self._catalog.refresh()
+        if request.to_region != self._region or not self._catalog.known:
+            return reply
+        for tombstone in map(decode_table, request.definitions):
+            try:
+                await change_table(self._catalog, tombstone.name, partial(with_tombstone, tombstone=tombstone))
+            except ApiError as error:
+                _log.info("table %s: the deletion in %s must wait: %s", tombstone.name, tombstone.region, error.message)
+            else:
+                reply.applied.append(tombstone.id)
+        return reply
+
+    async def send(self, region: str) -> None:
+        """Deliver the tombstones that are due to `region`."""
+        due = [tombstone for tombstone in self._for(region) if self._is_due(tombstone, region)][:BATCH_MAX]
+        if not due:
+            return
+        request = regions_pb2.TombstonesRequest(to_region=region, definitions=map(encode_table, due))
+        try:
+            reply = await self._peers.call(region, "Tombstones", request, regions_pb2.TombstonesReply)
+        except PeerError:
+            return
+        for table in reply.applied:
+            self._acknowledged.setdefault((table, region), []).append(self._clock.boottime())
+
+    def pending(self, name: str, region: str) -> bool:
+        """Whether `region` has yet to learn that an earlier table of this name was deleted."""
+        return any(each.name == name and (each.id, region) not in self._acknowledged for each in self._for(region))
+
+    async def drop_delivered(self) -> None:
+        """Drop the tombstones that every linked region has acknowledged twice."""
+        held = self._catalog.topology.tombstones
+        self._acknowledged = {key: times for key, times in self._acknowledged.items() if key[0] in held}
+        delivered = [id_ for id_, record in held.items() if self._is_delivered(record.table)]
+        if delivered:
+            try:
+                await self._catalog.drop_tombstones(delivered)
+            except ApiError as error:
+                _log.debug("tombstones stay for now: %s", error.message)
+
+    def _for(self, region: str) -> list[Table]:
+        if self._catalog.region_levels[region] < Feature.TABLE_TOMBSTONES:
+            return []
+        return [each.table for each in self._catalog.topology.tombstones.values() if replica_of(each.table, region)]
+
+    def _is_due(self, tombstone: Table, region: str) -> bool:
+        times = self._acknowledged.get((tombstone.id, region), [])
+        return not times or (len(times) == 1 and self._clock.boottime() - times[0] >= REPEAT_SECONDS)
+
+    def _is_delivered(self, tombstone: Table) -> bool:
+        linked = (region for region in self._peers.regions if replica_of(tombstone, region))
+        return all(len(self._acknowledged.get((tombstone.id, region), [])) > 1 for region in linked)
