@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from tests.unit.signing import ACCESS_KEY, NOW, SECRET, signed
+from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.user import AccessKey, User

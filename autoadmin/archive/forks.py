@@ -10,13 +10,7 @@ from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.cluster.archive import names
-from trizone.cluster.archive.catalog_copy import (
-    CATALOGS,
-    LATEST,
-    RETIRED_CATALOGS,
-    cluster_backup_key,
-    read_catalog,
-)
+from trizone.cluster.archive.catalog_copy import CATALOGS, LATEST, RETIRED_CATALOGS, cluster_backup_key, read_catalog
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import LISTINGS_MAX, TableFolder, decode_manifest, names_in
 from trizone.cluster.archive.manifest import TableManifest

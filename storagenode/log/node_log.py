@@ -21,10 +21,7 @@ from trizone.storagenode.log import records
 from trizone.storagenode.log.batch import Batch, FlushQueue
 from trizone.storagenode.log.errors import LogTrimmed
 from trizone.storagenode.log.frame_files import FrameFiles
-from trizone.storagenode.log.frames import (
-    BLOCK,
-    FRAME_HEADER_BYTES,
-)
+from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES
 from trizone.storagenode.log.index import LocalReplica, is_consecutive, location, segment_and_offset
 from trizone.storagenode.log.records import HEADER, HEADER_BYTES, frame_entries
 from trizone.storagenode.log.recovery import Scan, Torn, scan

@@ -28,15 +28,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.failed_sync import discard_unsynced
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.store import (
-    Restoration,
-    Store,
-    StoreBroken,
-    StoreCopy,
-    StoreError,
-    StoreFull,
-    Stores,
-)
+from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull, Stores
 
 SYNC_SECONDS: Final = 3600.0
 COMPACT_BYTES: Final = 16 << 20

@@ -13,11 +13,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
-from trizone.storagenode.snapshots.trimming import (
-    KEEP_FOR_ALL,
-    outgrown,
-    pinning,
-)
+from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, outgrown, pinning
 from trizone.storagenode.space.disk_space import DiskSpace
 
 CHECK_SECONDS: Final = 0.2

@@ -12,12 +12,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
-from trizone.storagenode.snapshots.trimming import (
-    KEEP_FOR_ALL,
-    KEEP_FOR_LIVE,
-    SegmentAges,
-    first_needed,
-)
+from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, first_needed
 from trizone.storagenode.space.disk_space import DiskSpace
 
 LIVE_SECONDS: Final = 5.0

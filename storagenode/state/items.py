@@ -11,18 +11,9 @@ from trizone.dynamo.errors import ApiError, item_collection_too_large
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
-from trizone.storagenode.state.indexes import (
-    Indexed,
-    IndexEntries,
-    LocalIndexes,
-    global_indexes_of,
-    write_units,
-)
+from trizone.storagenode.state.indexes import Indexed, IndexEntries, LocalIndexes, global_indexes_of, write_units
 from trizone.storagenode.state.transactions.marks import Marks
-from trizone.storagenode.state.writes.evaluation import (
-    Changed,
-    OldItem,
-)
+from trizone.storagenode.state.writes.evaluation import Changed, OldItem
 from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import UNMETERED, IndexRowCosts, WriteCost
 from trizone.storagenode.storage import layout

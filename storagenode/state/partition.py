@@ -25,10 +25,7 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.writes import encode_transact
 from trizone.storagenode.state.expiry import load_expiry
 from trizone.storagenode.state.index_rows import IndexRows
-from trizone.storagenode.state.indexes import (
-    LocalIndexes,
-    local_indexes_of,
-)
+from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.items import Items, WriteEffect
 from trizone.storagenode.state.lineage import load_lineage
 from trizone.storagenode.state.query import PartitionPage, run_slice

@@ -11,15 +11,7 @@ from typing import Final
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, row_hash, sum_of
-from trizone.storagenode.storage.store import (
-    Applied,
-    OperationIdRow,
-    Space,
-    Store,
-    StoreBroken,
-    StoreError,
-    WriteBatch,
-)
+from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, Store, StoreBroken, StoreError, WriteBatch
 
 _ROW: Final = struct.Struct("<II")
 

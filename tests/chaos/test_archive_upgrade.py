@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.deployment import CURRENT, deployed, version_at
-from tests.chaos.real_cluster import until
+from tests.chaos.harness.deployment import CURRENT, deployed, version_at
+from tests.chaos.harness.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
 from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.features import SUPPORTED_LEVEL

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.keys import key_in
-from tests.chaos.load import create_table
-from tests.chaos.real_cluster import PartitionView, RealCluster, running_cluster
-from tests.chaos.test_durability import client_of, get_of, put_of
+from tests.chaos.harness.calls import client_of, get_of, put_of
+from tests.chaos.harness.keys import key_in
+from tests.chaos.harness.load import create_table
+from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster
 from trizone.client.operator_access import operator_security
 from trizone.client.users import settings_of
 from trizone.cluster.net.grpc_transport import GrpcTransport

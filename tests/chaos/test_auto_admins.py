@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import HttpClient
-from tests.chaos.real_cluster import RealCluster, running_cluster, until
-from tests.integration.launching import status_of
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.report import Report
+from tests.support.launching import status_of
 
 MEMBERS = ("auto-admin", "auto-admin-2", "auto-admin-3")
 MAKERS = 2

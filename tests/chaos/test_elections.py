@@ -9,10 +9,10 @@ from random import Random
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import HttpClient
-from tests.chaos.load import TABLE, create_table
-from tests.chaos.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.load import TABLE, create_table
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.report import Report
 
 SEED = 20_264
 CONNECTIONS = 64

@@ -13,12 +13,12 @@ from random import Random
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import HttpClient
-from tests.chaos.load import Load, create_table, under_load, values_found
-from tests.chaos.real_cluster import RealCluster, running_cluster, until
-from tests.chaos.replicas import differing_replicas
-from tests.integration.launching import finished
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.load import Load, create_table, under_load, values_found
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.replicas import differing_replicas
+from tests.chaos.harness.report import Report
+from tests.support.launching import finished
 from trizone.client.nodes import NodeStatus, ask
 from trizone.client.status import read_status
 from trizone.client.users import settings_of

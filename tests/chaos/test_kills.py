@@ -13,12 +13,12 @@ import boto3
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import GaveUp, HttpClient
-from tests.chaos.kills import Killer, Target, summary
-from tests.chaos.load import Client, Load, create_table, under_load, values_found
-from tests.chaos.real_cluster import RealCluster, running_cluster
-from tests.chaos.replicas import differing_replicas
+from tests.chaos.harness.http_client import GaveUp, HttpClient
+from tests.chaos.harness.kills import Killer, Target, summary
+from tests.chaos.harness.load import Client, Load, create_table, under_load, values_found
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.replicas import differing_replicas
+from tests.chaos.harness.report import Report
 
 WRITERS = 32
 BOTO3_WRITERS = 2

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.chaos.gaps import longest_gap, percentile
-from tests.chaos.ledger import Ledger
+from tests.chaos.harness.gaps import longest_gap, percentile
+from tests.chaos.harness.ledger import Ledger
 
 
 def ledger() -> Ledger:

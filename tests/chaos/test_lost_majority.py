@@ -10,12 +10,12 @@ from random import Random
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import HttpClient
-from tests.chaos.load import TABLE, create_table
-from tests.chaos.real_cluster import running_cluster
-from tests.chaos.replicas import differing_replicas
-from tests.integration.launching import finished
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.load import TABLE, create_table
+from tests.chaos.harness.real_cluster import running_cluster
+from tests.chaos.harness.replicas import differing_replicas
+from tests.chaos.harness.report import Report
+from tests.support.launching import finished
 
 SURVIVOR, LOST = "us-east-1a-1", ("us-east-1b-1", "us-east-1c-1")
 ITEMS = 60

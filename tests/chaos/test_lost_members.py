@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.deployment import CURRENT, deployed
-from tests.chaos.load import create_table
-from tests.chaos.real_cluster import until
-from tests.integration.launching import finished
+from tests.chaos.harness.deployment import CURRENT, deployed
+from tests.chaos.harness.load import create_table
+from tests.chaos.harness.real_cluster import until
+from tests.support.launching import finished
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

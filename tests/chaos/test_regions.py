@@ -21,10 +21,10 @@ from typing import Any, Final
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import GaveUp, HttpClient, Refused
-from tests.chaos.real_cluster import until
-from tests.integration.launching import Up, finished, pids_of
+from tests.chaos.harness.http_client import GaveUp, HttpClient, Refused
+from tests.chaos.harness.real_cluster import until
+from tests.chaos.harness.report import Report
+from tests.support.launching import Up, finished, pids_of
 
 REGIONS: Final = ("us-east-1", "eu-west-1")
 TABLE: Final = "contested"

@@ -18,8 +18,8 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from examples import stream_aggregate
-from tests.chaos.conftest import Report
-from tests.chaos.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.report import Report
 
 WRITERS = 6
 ITEMS = 12

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.chaos.system_calls import SystemCall, flushed_at, sent_at, system_calls
+from tests.chaos.harness.system_calls import SystemCall, flushed_at, sent_at, system_calls
 
 OUTPUT = """\
 11 100.000000 pwrite64(7, "a marker", 8, 4096) = 8 <0.000010>

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.http_client import HttpClient
-from tests.chaos.kills import Killer, Target
-from tests.chaos.load import Load, create_table, under_load
-from tests.chaos.real_cluster import RealCluster, running_cluster
-from tests.chaos.test_linearizability import WorkloadClient
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.kills import Killer, Target
+from tests.chaos.harness.load import Load, create_table, under_load
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster
+from tests.chaos.harness.report import Report
+from tests.chaos.harness.workloads import WorkloadClient
 from tests.simulation.checkers.bank import wrong_books
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, Bank, BankWorkload, table_definition
 

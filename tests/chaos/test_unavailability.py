@@ -8,14 +8,14 @@ from random import Random
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.gaps import percentile
-from tests.chaos.http_client import HttpClient
-from tests.chaos.kills import Killer, summary
-from tests.chaos.load import Load, create_table, under_load, values_found
-from tests.chaos.real_cluster import running_cluster
-from tests.chaos.replicas import differing_replicas
-from tests.chaos.timeline import Marked, watched_leaders, write_timeline
+from tests.chaos.harness.gaps import percentile
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.kills import Killer, summary
+from tests.chaos.harness.load import Load, create_table, under_load, values_found
+from tests.chaos.harness.real_cluster import running_cluster
+from tests.chaos.harness.replicas import differing_replicas
+from tests.chaos.harness.report import Report
+from tests.chaos.harness.timeline import Marked, watched_leaders, write_timeline
 
 KILLS = 200
 WRITERS = 24

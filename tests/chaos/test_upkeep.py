@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.real_cluster import RealCluster, running_cluster, until
-from tests.chaos.trial import Trial
-from tests.integration.launching import finished
+from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
+from tests.chaos.harness.report import Report
+from tests.chaos.harness.trial import Trial
+from tests.support.launching import finished
 from trizone.client.status import read_status
 
 SEED = 20_268

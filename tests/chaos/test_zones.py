@@ -9,9 +9,9 @@ from typing import TypeAlias
 
 import pytest
 
-from tests.chaos.conftest import Report
-from tests.chaos.trial import Trial
-from tests.chaos.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
+from tests.chaos.harness.report import Report
+from tests.chaos.harness.trial import Trial
+from tests.chaos.harness.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
 from trizone.launcher.composition import zones_of
 
 SEED = 20_265

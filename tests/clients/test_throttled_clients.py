@@ -6,7 +6,7 @@ import pytest
 from botocore.config import Config
 
 from tests.clients.environments import CLIENTS, INSTALL_SECONDS_MAX, NotHereError, run
-from tests.conformance.support import new_table
+from tests.support.endpoint import new_table
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX)]

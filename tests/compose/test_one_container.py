@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from tests.compose.engine import docker, eventually
 from tests.compose.ledger import TABLE, connect, create
-from tests.integration.launching import finished
+from tests.support.launching import finished
 
 pytestmark = [
     pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.conformance.support import Client, Http, connect, new_table, random_name
+from tests.support.endpoint import Client, Http, connect, new_table, random_name
 from trizone import Cluster
 
 

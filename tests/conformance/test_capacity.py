@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.support import Client, Item, n, s
-from tests.conformance.test_global_indexes import until
+from tests.conformance.indexes import until
+from tests.support.endpoint import Client, Item, n, s
 
 KB = 1024
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.support import VALIDATION, Client, Item, n, refused, s
+from tests.support.endpoint import VALIDATION, Client, Item, n, refused, s
 
 
 def holds(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.conformance.support import new_table, random_name
+from tests.support.endpoint import new_table, random_name
 
 
 def test_a_table_and_its_index_have_their_own_rules_and_are_listed_page_by_page(client):

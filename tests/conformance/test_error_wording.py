@@ -4,7 +4,7 @@ import pytest
 from botocore import xform_name
 from botocore.exceptions import ClientError
 
-from tests.conformance.support import SERIALIZATION, VALIDATION, n, s
+from tests.support.endpoint import SERIALIZATION, VALIDATION, n, s
 
 ONE = "1 validation error detected: "
 INVALID = "One or more parameter values were invalid: "

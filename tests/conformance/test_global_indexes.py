@@ -3,39 +3,22 @@
 from __future__ import annotations
 
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.conformance.support import VALIDATION, Client, Item, key_types, n, new_table, random_name, refused, s
+from tests.conformance.indexes import definitions, index, until
+from tests.support.endpoint import VALIDATION, Client, Item, key_types, n, new_table, random_name, refused, s
 
 INVALID = "One or more parameter values were invalid: "
-SECONDS_MAX = 30.0
-"""How long an index may take to show a write, or to be made, before a test gives up."""
 
 
 def b(value: bytes) -> Item:
     """A binary value."""
     return {"B": value}
-
-
-def index(name: str, *keys: str, projection: str = "ALL", include: tuple[str, ...] = (), hashes: int = 1) -> Item:
-    """An element of GlobalSecondaryIndexes; the first `hashes` of `keys` are HASH attributes."""
-    shown: Item = {"ProjectionType": projection}
-    if include:
-        shown["NonKeyAttributes"] = list(include)
-    schema = [
-        {"AttributeName": key, "KeyType": "HASH" if number < hashes else "RANGE"} for number, key in enumerate(keys)
-    ]
-    return {"IndexName": name, "KeySchema": schema, "Projection": shown}
-
-
-def definitions(*attributes: str) -> list[Item]:
-    return [{"AttributeName": key, "AttributeType": type_} for key, type_ in key_types(*attributes)]
 
 
 def create(client: Client, keys: tuple[str, ...], attributes: tuple[str, ...], *indexes: Item, name: str = "") -> str:
@@ -63,15 +46,6 @@ def table(client: Client) -> Iterator[str]:
     )
     yield name
     client.delete_table(TableName=name)
-
-
-def until(ask: Callable[[], Any], wanted: Callable[[Any], bool]) -> Any:
-    """The first answer that is wanted: indexes follow their table a little later."""
-    give_up = time.monotonic() + SECONDS_MAX
-    while not wanted(answer := ask()):
-        assert time.monotonic() < give_up, f"still {answer}"
-        time.sleep(0.01)
-    return answer
 
 
 def query(client: Client, table: str, name: str, group: Item, **members: Any) -> Any:

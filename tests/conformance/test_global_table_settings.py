@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from tests.conformance.support import VALIDATION, new_table, random_name, refused
+from tests.support.endpoint import VALIDATION, new_table, random_name, refused
 
 PROVISIONED = {"GlobalTableBillingMode": "PROVISIONED", "GlobalTableProvisionedWriteCapacityUnits": 7}
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.conformance.support import VALIDATION, key, new_table, random_name, refused, s
-from tests.conformance.test_global_indexes import definitions, index, until
+from tests.conformance.indexes import definitions, index, until
+from tests.support.endpoint import VALIDATION, key, new_table, random_name, refused, s
 
 ENTRY = key(p="1", c="2", i="3")
 EMPTY = "cannot contain an empty string value. "

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.conformance.support import VALIDATION, random_name, refused, s
+from tests.support.endpoint import VALIDATION, random_name, refused, s
 
 ITEM_MAX = 409_600
 TOO_LARGE = "Item size to update has exceeded the maximum allowed size"

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.support import SERIALIZATION, VALIDATION, Client, Http, key, n, random_name, refused, s
+from tests.support.endpoint import SERIALIZATION, VALIDATION, Client, Http, key, n, random_name, refused, s
 
 WRITES = {
     "PutItem": {"Item": key(p="x")},

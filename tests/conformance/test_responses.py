@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.conformance.support import s
+from tests.support.endpoint import s
 
 
 @pytest.mark.parametrize(("coding", "decompress"), [("gzip", gzip.decompress), ("deflate", zlib.decompress)])

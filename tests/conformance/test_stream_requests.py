@@ -5,7 +5,7 @@ from __future__ import annotations
 import boto3
 import pytest
 
-from tests.conformance.support import VALIDATION, key, new_table, random_name, refused
+from tests.support.endpoint import VALIDATION, key, new_table, random_name, refused
 
 
 @pytest.fixture(scope="module")

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.conformance.support import VALIDATION, new_table, random_name, refused
+from tests.support.endpoint import VALIDATION, new_table, random_name, refused
 
 STREAM = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
 NO_POLICY = "PolicyNotFoundException"

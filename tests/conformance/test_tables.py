@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.support import VALIDATION, Client, n, new_table, random_name, refused, s
+from tests.support.endpoint import VALIDATION, Client, n, new_table, random_name, refused, s
 
 HASH = [{"AttributeName": "p", "KeyType": "HASH"}]
 ALL = {"ProjectionType": "ALL"}

@@ -4,9 +4,9 @@ import time
 
 import botocore.config
 import pytest
-from botocore.exceptions import ClientError
 
-from tests.conformance.support import Http, new_table, random_name
+from tests.support.endpoint import Http, random_name
+from tests.support.throttled import KEY, create, error_of, item, maximum, read, units
 from trizone import Cluster
 
 EXCEEDED, THROTTLING = "ProvisionedThroughputExceededException", "ThrottlingException"
@@ -34,7 +34,6 @@ ACCOUNT_TEXT = (
     "Support at https://aws.amazon.com/support"
 )
 NO_RETRIES = botocore.config.Config(retries={"total_max_attempts": 1})
-KEY = {"p": {"S": "hot"}}
 
 
 def client_with(**settings):
@@ -57,50 +56,12 @@ def small_account():
     yield from client_with(account_read_units=2, account_write_units=2)
 
 
-def units(read, write):
-    return {"ProvisionedThroughput": {"ReadCapacityUnits": read, "WriteCapacityUnits": write}}
-
-
-def maximum(read, write):
-    return {"OnDemandThroughput": {"MaxReadRequestUnits": read, "MaxWriteRequestUnits": write}}
-
-
-def create(client, capacity, index=None):
-    request = new_table(random_name(), "p:S", **capacity)
-    if "ProvisionedThroughput" in capacity:
-        request["BillingMode"] = "PROVISIONED"
-    if index is not None:
-        request["AttributeDefinitions"].append({"AttributeName": "g", "AttributeType": "S"})
-        keys = [{"AttributeName": "g", "KeyType": "HASH"}]
-        request["GlobalSecondaryIndexes"] = [
-            {"IndexName": "by-g", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}, **index}
-        ]
-    client.create_table(**request)
-    return request["TableName"]
-
-
-def item(key="hot", kilobytes=200):
-    return {"p": {"S": key}, "g": {"S": "open"}, "v": {"S": "x" * (kilobytes * 1000)}}
-
-
 def write(client, table):
     client.put_item(TableName=table, Item=item())
 
 
-def read(client, table):
-    client.get_item(TableName=table, Key=KEY, ConsistentRead=True)
-
-
 def read_index(client, table):
     client.scan(TableName=table, IndexName="by-g")
-
-
-def error_of(call, *arguments, **members):
-    try:
-        call(*arguments, **members)
-    except ClientError as error:
-        return error.response
-    return None
 
 
 def first_error(call, *arguments):

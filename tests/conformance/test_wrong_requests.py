@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.support import Client, Http, new_table, random_name, s
 from tests.conformance.wrong_requests import Generator, WrongRequest
+from tests.support.endpoint import Client, Http, new_table, random_name, s
 
 SERVICES = ("DynamoDB_20120810", "DynamoDBStreams_20120810")
 SAMPLE = 25

@@ -13,10 +13,9 @@ from typing import Any, cast
 
 import orjson
 
-from tests.property.test_router_input import HTTP_WORDS, gateway
-from tests.property.test_router_requests import NoNodes, Unchangeable
-from tests.unit.router_fakes import ManualClock
-from tests.unit.router_http import Client
+from tests.support.fakes.gateway import HTTP_WORDS, NoNodes, Unchangeable, gateway
+from tests.support.fakes.router import ManualClock
+from tests.support.fakes.router_http import Client
 from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.dynamo import keys, number
 from trizone.dynamo.errors import ApiError

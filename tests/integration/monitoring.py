@@ -19,7 +19,7 @@ from typing import Any
 import boto3
 from botocore.config import Config
 
-from tests.integration.launching import eventually, status_of
+from tests.support.launching import eventually, status_of
 from trizone.local.ports import HOST
 
 PROMETHEUS = shutil.which("prometheus")

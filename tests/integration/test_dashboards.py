@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.launching import eventually, running
 from tests.integration.monitoring import (
     PROMETHEUS,
     TABLE,
@@ -20,6 +19,7 @@ from tests.integration.monitoring import (
     targets_of,
     values_of,
 )
+from tests.support.launching import eventually, running
 from trizone.faults import Faults
 
 ROOT = Path(__file__).parents[2]

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from examples import ecommerce, stream_aggregate, two_regions
-from tests.integration.regions import Regions, until
+from tests.integration.regions.linked import Regions, until
 
 
 def test_ecommerce(trizone: str, capsys: pytest.CaptureFixture[str]) -> None:

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.integration.launching import isolated
+from tests.support.launching import isolated
 from tests.tidy.doc_commands import blocks, documented, lines, page
 
 pytestmark = pytest.mark.timeout(300)

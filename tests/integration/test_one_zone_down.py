@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.support import connect, new_table
-from tests.integration.launching import eventually, finished, running, status_of
+from tests.support.endpoint import connect, new_table
+from tests.support.launching import eventually, finished, running, status_of
 
 SUITE = Path(__file__).parents[1] / "conformance"
 SHORT = [str(SUITE / "test_capacity.py")]

@@ -12,7 +12,7 @@ from pathlib import Path
 import boto3
 import pytest
 
-from tests.integration.launching import isolated
+from tests.support.launching import isolated
 from trizone import Cluster
 
 PAGES = ("README.md", "docs/using/getting-started.md")

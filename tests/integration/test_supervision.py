@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import boto3
 import pytest
 
-from tests.integration.test_transfers import ended, items, new_table
+from tests.integration.backups.transfers import ended, items, new_table
 from trizone import Cluster
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime import tasks

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from tests.property.healing_world import World
+from tests.property.worlds.healing import World
 from trizone.autoadmin.plans import balance, orders, situation
 from trizone.autoadmin.plans.balance import differs
 from trizone.autoadmin.plans.health import Health, health

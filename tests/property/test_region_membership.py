@@ -7,8 +7,8 @@ from random import Random
 import msgspec
 import pytest
 
-from tests.unit.partition_samples import TABLE
-from tests.unit.regional_samples import EAST, SOUTH, WEST
+from tests.support.samples.partition import TABLE
+from tests.support.samples.regional import EAST, SOUTH, WEST
 from trizone.dynamo.regions import (
     FIRST_OTHER,
     PRESENT,

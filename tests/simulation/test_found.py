@@ -6,8 +6,8 @@ import asyncio
 from functools import partial
 from typing import Any
 
-from tests.simulation.snapshot_cluster import SnapshotCluster, run
-from tests.simulation.test_snapshots import MANY, follower
+from tests.simulation.harness.replicas import MANY, follower
+from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from trizone.replication.changes import AddLearner
 from trizone.replication.effects import Effects, Fetch
 from trizone.replication.membership import Member

@@ -1,12 +1,12 @@
 """The main scenario over seeds that failed before, and over fresh ones. A failure prints its seed; `make sim SEED=…
-SEEDS=1` plays it again, and one that was not known yet is to join tests/simulation/seeds.py."""
+SEEDS=1` plays it again, and one that was not known yet is to join tests/simulation/harness/seeds.py."""
 
 from __future__ import annotations
 
 import pytest
 
+from tests.simulation.harness.seeds import STORM_FAILED, fresh_seeds
 from tests.simulation.scenarios.storm import Plan, run_storm
-from tests.simulation.seeds import STORM_FAILED, fresh_seeds
 
 FRESH = 6
 RECENT = 4

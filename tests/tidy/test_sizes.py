@@ -1,15 +1,23 @@
-"""Files and classes stay small enough to have one job."""
+"""Folders, files and classes stay small enough to have one job."""
 
 from __future__ import annotations
 
 import ast
 import re
+from collections import Counter
 
 from tests.tidy.sources import PACKAGES, ROOT, python_files, tree
 
 SOURCE_LINES_MAX = 500
 TEST_LINES_MAX = 600
 METHODS_MAX = 30
+MODULES_MAX = 25
+ONE_FILE_PER_OPERATION = "router/apis/"
+
+
+def test_no_folder_has_too_many_modules():
+    counts = Counter(path.rpartition("/")[0] for path in python_files() if not path.startswith(ONE_FILE_PER_OPERATION))
+    assert not {folder: count for folder, count in counts.items() if count > MODULES_MAX}
 
 
 def test_no_file_is_too_long():

@@ -7,13 +7,7 @@ from trizone.replication.effects import NOTHING, Effects, EffectsBuilder, HardSt
 from trizone.replication.election import Ballot
 from trizone.replication.leadership import Leadership
 from trizone.replication.lease import NEVER, lease_left, serve_from
-from trizone.replication.messages import (
-    FIRST_OF_EPOCH,
-    Entry,
-    HandOver,
-    VoteReply,
-    VoteRequest,
-)
+from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteReply, VoteRequest
 from trizone.replication.state import State
 
 

@@ -6,11 +6,7 @@ from collections.abc import Sequence
 
 from trizone.replication import transitions
 from trizone.replication.effects import EffectsBuilder
-from trizone.replication.messages import (
-    Append,
-    AppendReply,
-    Entry,
-)
+from trizone.replication.messages import Append, AppendReply, Entry
 from trizone.replication.state import State
 
 

@@ -20,16 +20,7 @@ from functools import cached_property
 from trizone.replication import following, transitions
 from trizone.replication.effects import Effects, EffectsBuilder
 from trizone.replication.elections import Elections
-from trizone.replication.messages import (
-    NORMAL,
-    Append,
-    AppendReply,
-    Entry,
-    HandOver,
-    Message,
-    VoteReply,
-    VoteRequest,
-)
+from trizone.replication.messages import NORMAL, Append, AppendReply, Entry, HandOver, Message, VoteReply, VoteRequest
 from trizone.replication.reconfiguration import Reconfiguration
 from trizone.replication.sending import Sending
 from trizone.replication.snapshots import SnapshotRules

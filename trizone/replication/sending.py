@@ -5,11 +5,7 @@ from __future__ import annotations
 from trizone.replication import transitions
 from trizone.replication.effects import Effects, EffectsBuilder, Fetch
 from trizone.replication.elections import Elections
-from trizone.replication.messages import (
-    Append,
-    AppendReply,
-    Entry,
-)
+from trizone.replication.messages import Append, AppendReply, Entry
 from trizone.replication.state import State
 
 

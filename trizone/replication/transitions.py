@@ -8,10 +8,7 @@ from trizone.replication.changes import left
 from trizone.replication.effects import Covered, Effects, EffectsBuilder, HardState
 from trizone.replication.leadership import Leadership
 from trizone.replication.membership import Membership
-from trizone.replication.messages import (
-    MEMBERSHIP,
-    Entry,
-)
+from trizone.replication.messages import MEMBERSHIP, Entry
 from trizone.replication.state import Role, State
 
 

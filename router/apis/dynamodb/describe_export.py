@@ -8,9 +8,7 @@ import orjson
 
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.transfers.descriptions import (
-    describe_export,
-)
+from trizone.router.transfers.descriptions import describe_export
 from trizone.router.transfers.lookup import find_job
 from trizone.router.transfers.transfer import EXPORT
 

@@ -17,9 +17,7 @@ from trizone.router.plan import Plan, Work
 from trizone.router.reads.read_target import find_target
 from trizone.router.tables.table_lookup import look_up
 from trizone.router.transfers.buckets import check_output
-from trizone.router.transfers.descriptions import (
-    describe_export,
-)
+from trizone.router.transfers.descriptions import describe_export
 from trizone.router.transfers.lookup import name_in_arn
 from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
 from trizone.router.transfers.transfer import EXPORT, Transfer

@@ -11,9 +11,7 @@ from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.router.apis.dynamodb.create_table import table_of
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.transfers.descriptions import (
-    describe_import,
-)
+from trizone.router.transfers.descriptions import describe_import
 from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
 from trizone.router.transfers.transfer import IMPORT, Transfer
 

@@ -13,13 +13,7 @@ from trizone.router.context import RequestContext
 from trizone.router.items.selection import check_select, wire_query
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Plan, Work
-from trizone.router.reads.pages import (
-    Page,
-    canonical_start_key,
-    check_start_in_segment,
-    segment_hashes,
-    segment_of,
-)
+from trizone.router.reads.pages import Page, canonical_start_key, check_start_in_segment, segment_hashes, segment_of
 from trizone.router.reads.range_reader import read_range
 from trizone.router.reads.read_target import find_target
 

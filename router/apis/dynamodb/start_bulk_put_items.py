@@ -11,9 +11,7 @@ from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.table_lookup import check_idle, find_table
 from trizone.router.transfers.buckets import check_output
-from trizone.router.transfers.descriptions import (
-    describe_bulk_put,
-)
+from trizone.router.transfers.descriptions import describe_bulk_put
 from trizone.router.transfers.starting import earlier_job, start_job, with_defaults
 from trizone.router.transfers.transfer import BULK_PUT, Transfer
 

@@ -19,9 +19,7 @@ from trizone.router.streams.identifiers import (
     find_stream,
     trimmed_data,
 )
-from trizone.router.streams.partitions import (
-    find_partition,
-)
+from trizone.router.streams.partitions import find_partition
 from trizone.router.streams.records import shown_record
 
 RECORDS_MAX = 1_000

@@ -23,12 +23,7 @@ from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transactions.marks import Mark, marks_of
 from trizone.storagenode.state.transactions.tokens import Tokens
 from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, failure
-from trizone.storagenode.state.writes.evaluation import (
-    Changed,
-    OldItem,
-    Outcome,
-    decide_action,
-)
+from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Outcome, decide_action
 from trizone.storagenode.state.writes.results import (
     WriteDecision,
     admit_transaction,

@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, DIGITS, MARKUP, key, new_table, stored
 from tests.integration.console.user import choose, fill, press, section, submit, tab_to, upload, write_item
-from tests.integration.launching import eventually, running
+from tests.support.launching import eventually, running
 from trizone.faults import Faults
 
 LIVE = "/_nicegui_ws/socket.io/?EIO=4&transport="

@@ -11,7 +11,7 @@ import pytest
 
 from tests.clients.environments import CLIENTS, HOME, Client, NotHereError, prepare
 from tests.integration.console.samples import ATTRIBUTES, BINARY, QUOTES, key, new_table, stored
-from tests.integration.launching import eventually
+from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.client.target import parse_endpoint
 from trizone.console.model import forms, item_actions, paging, stream_tail

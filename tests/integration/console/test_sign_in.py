@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from bench.harness.browser import ANNOUNCEMENT, running_console, visit
 from tests.integration.console.user import fill, press, submit, upload
-from tests.integration.launching import running
+from tests.support.launching import running
 
 ADMIN, READER, SECRET = "TRIZEXAMPLEEXAMPLE01", "TRIZEXAMPLEEXAMPLE02", "a-secret-for-this-test"
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "dynamodb:List*", "Resource": "*"}]}

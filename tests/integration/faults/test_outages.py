@@ -4,7 +4,7 @@ import pytest
 from botocore.exceptions import ClientError, ConnectionClosedError
 
 from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, STREAM, create_table, get, ids, key, put
-from tests.integration.launching import eventually
+from tests.support.launching import eventually
 from trizone import Cluster
 
 OUTAGES = {

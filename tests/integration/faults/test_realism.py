@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.conformance.test_throttling import KEY, create, error_of, item, maximum, read, units
 from tests.integration.faults.programs import INDEXES, create_table, put, puts
+from tests.support.throttled import KEY, create, error_of, item, maximum, read, units
 from trizone.router.collector import RouterMetrics
 
 OTHER = {"p": {"S": "other"}}

@@ -11,7 +11,7 @@ import boto3
 import pytest
 
 from tests.integration.faults.programs import NO_RETRIES, create_table, ids, put
-from tests.integration.launching import eventually, is_alive, running
+from tests.support.launching import eventually, is_alive, running
 from trizone.__main__ import main
 from trizone.faults import FaultError, Faults
 from trizone.local.data_directory import DataDirectory

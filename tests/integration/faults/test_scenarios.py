@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.integration.launching import finished
+from tests.support.launching import finished
 from trizone.scenario.definition import shipped
 
 PROGRAM = (sys.executable, str(Path(__file__).parents[3] / "examples/order_writer.py"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from tests.simulation.checkers.replicas import owners_of
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.workloads.bank import OPENING, Bank, balance_of
 from trizone.dynamo import codec
 from trizone.dynamo.values import Item, load

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from tests.simulation.checkers.replicas import agreed_entries, owners_of, topology_of
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import SimulatedCluster
 from trizone.dynamo import codec
 from trizone.dynamo.indexes import IndexProjection
 from trizone.dynamo.table import Table

@@ -10,7 +10,7 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from tests.simulation.checkers.replicas import history, is_gone, partitions_of_table
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import value_of
 from trizone.dynamo import codec

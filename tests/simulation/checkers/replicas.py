@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.workloads.history import Value
 from tests.simulation.workloads.items import name_of, value_of
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
@@ -19,12 +19,7 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 from trizone.storagenode.state.commands.regions import RegionalCommand
 from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
-from trizone.storagenode.state.commands.transactions import (
-    FinishCommand,
-    MarkedItem,
-    OnCommit,
-    PrepareCommand,
-)
+from trizone.storagenode.state.commands.transactions import FinishCommand, MarkedItem, OnCommit, PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.transactions.marks import Mark
 from trizone.storagenode.storage import layout

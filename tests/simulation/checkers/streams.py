@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from tests.simulation.checkers.replicas import history, is_gone, keys_of, partitions_of_table
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.workloads.items import name_of, row_of, value_of
 from tests.simulation.workloads.streams import StreamedChange
 from trizone.cluster.key_range import KeyRange

@@ -8,7 +8,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.region_cluster import RegionCluster, RegionsNetwork, ReplicatorMember
+from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwork, ReplicatorMember
 
 DEFAULT_WEIGHTS: Final[Mapping[str, float]] = {
     "region cut off": 3,

@@ -18,8 +18,8 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 if TYPE_CHECKING:
-    from tests.simulation.cluster import NodeMember
     from tests.simulation.faults.storm import Storm
+    from tests.simulation.harness.cluster import NodeMember
 
 
 async def full_disk(storm: Storm) -> None:

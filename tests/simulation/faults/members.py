@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Final
 
-from tests.simulation.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.faults.disks import unlucky_node
+from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from trizone.cluster.net.transport import UnaryHandler
 from trizone.cluster.wire import admin_pb2
 

@@ -9,9 +9,9 @@ from itertools import count
 from typing import Final
 
 from tests.simulation.checkers.replicas import owners_of
-from tests.simulation.cluster import CLUSTER_ID, SimulatedCluster
 from tests.simulation.faults.members import call_admin
 from tests.simulation.faults.storm import Storm
+from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.keys import HASH_SIZE, next_key

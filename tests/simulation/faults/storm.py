@@ -9,9 +9,9 @@ from functools import partial
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.client import SimulatedClient
-from tests.simulation.cluster import Member, NodeMember, SimulatedCluster
 from tests.simulation.faults import disks, members, partitions, readers
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluster
 from trizone.cluster.wire import admin_pb2
 
 DEFAULT_WEIGHTS: Final[Mapping[str, float]] = {

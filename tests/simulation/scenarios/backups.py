@@ -16,11 +16,11 @@ from random import Random
 from unittest.mock import patch
 
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
-from tests.simulation.client import SimulatedClient
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.histories import run_histories
 from tests.simulation.scenarios.scenario import Failed, Outcome, Scenario, StormPlan, Tally, make_table, run_scenario
-from tests.simulation.shape import Shape, draw_shape
-from tests.simulation.simulated_machine import START_OF_TIME, SimulatedClock
+from tests.support.simulated.machine import START_OF_TIME, SimulatedClock
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.catalog.jobs import JOBS
 

@@ -16,8 +16,10 @@ from random import Random
 from tests.simulation.checkers.bank import all_items, marks_left, wrong_books
 from tests.simulation.checkers.replicas import converged
 from tests.simulation.checkers.serializability import violations
-from tests.simulation.client import SimulatedClient
-from tests.simulation.cluster import SimulatedCluster
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.shape import Shape, draw_shape
+from tests.simulation.harness.trace import Trace
 from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     START_SECONDS,
@@ -30,8 +32,6 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
     started,
 )
-from tests.simulation.shape import Shape, draw_shape
-from tests.simulation.trace import Trace
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS, Bank, BankWorkload, account, table_definition
 from tests.simulation.workloads.duty import Duty, DutyWorkload
 from tests.simulation.workloads.transactions import RandomTransactions, TransactionHistory, keys_of

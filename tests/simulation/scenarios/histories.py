@@ -17,14 +17,14 @@ import orjson
 
 from tests.simulation.checkers.replicas import all_served
 from tests.simulation.checkers.restores import recovery_request, table_request
-from tests.simulation.client import SimulatedClient
-from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.faults.splits import order_split
-from tests.simulation.noticed import noticed_errors
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.noticed import noticed_errors
+from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import Failed, started
-from tests.simulation.shape import Shape
-from tests.simulation.simulated_machine import SimulatedClock
-from tests.simulation.virtual_loop import run_virtual
+from tests.support.simulated.machine import SimulatedClock
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cli.cluster_backups.sources import TablePast, backups_of
 from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest

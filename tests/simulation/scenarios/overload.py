@@ -15,6 +15,8 @@ from random import Random
 import orjson
 
 from tests.simulation.checkers.replicas import converged
+from tests.simulation.harness.shape import Shape
+from tests.simulation.harness.socket import SimulatedSocket
 from tests.simulation.scenarios.scenario import (
     START_SECONDS,
     Failed,
@@ -26,8 +28,6 @@ from tests.simulation.scenarios.scenario import (
     run_scenario,
     started,
 )
-from tests.simulation.shape import Shape
-from tests.simulation.simulated_socket import SimulatedSocket
 
 FEW = 4
 LEVEL_MIN = 0.8

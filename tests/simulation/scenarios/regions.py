@@ -17,7 +17,6 @@ from random import Random
 from typing import Any, Final
 from unittest.mock import patch
 
-from tests.simulation.agreed_log import AgreedLog, watching
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
 from tests.simulation.checkers.regions import (
     broken_rules,
@@ -30,13 +29,23 @@ from tests.simulation.checkers.regions import (
 )
 from tests.simulation.checkers.replicas import all_served, converged, describe, topology_of, unequal_replicas
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
-from tests.simulation.client import SimulatedClient
 from tests.simulation.faults.between_regions import DEFAULT_WEIGHTS, BetweenRegions
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS as WITHIN
 from tests.simulation.faults.storm import Storm
-from tests.simulation.noticed import noticed_errors
-from tests.simulation.region_cluster import RegionCluster, RegionsNetwork
+from tests.simulation.harness.agreed_log import AgreedLog, watching
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.noticed import noticed_errors
+from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwork
+from tests.simulation.harness.shape import (
+    REPLACE_SECONDS,
+    SCRUB_SECONDS,
+    SEGMENT_BYTES,
+    TRIMMING,
+    Shape,
+    draw_split_pause,
+)
+from tests.simulation.harness.trace import Trace
 from tests.simulation.scenarios.scenario import (
     MOVED_SECONDS,
     MOVING,
@@ -51,13 +60,11 @@ from tests.simulation.scenarios.scenario import (
     make_table,
     started,
 )
-from tests.simulation.shape import REPLACE_SECONDS, SCRUB_SECONDS, SEGMENT_BYTES, TRIMMING, Shape, draw_split_pause
-from tests.simulation.simulated_process import current_process
-from tests.simulation.trace import Trace
-from tests.simulation.virtual_loop import run_virtual
 from tests.simulation.workloads.items import TABLE, table_definition
 from tests.simulation.workloads.regions import RegionWorkload
 from tests.simulation.workloads.streams import StreamReader
+from tests.support.simulated.process import current_process
+from tests.support.simulated.virtual_loop import run_virtual
 
 REGIONS: Final = ("us-east-1", "eu-west-1", "sa-east-1")
 JOINED_SECONDS: Final = 30.0

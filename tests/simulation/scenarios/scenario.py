@@ -15,17 +15,17 @@ from typing import Any, TypeVar
 from unittest.mock import patch
 
 from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, unequal_replicas
-from tests.simulation.client import SimulatedClient
-from tests.simulation.cluster import SimulatedCluster
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
-from tests.simulation.leases import Leases
-from tests.simulation.noticed import noticed_errors
-from tests.simulation.promises import Promises
-from tests.simulation.shape import REPLACE_SECONDS, Shape
-from tests.simulation.trace import Trace
-from tests.simulation.virtual_loop import run_virtual
-from tests.simulation.work_costs import charged_work
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.leases import Leases
+from tests.simulation.harness.noticed import noticed_errors
+from tests.simulation.harness.promises import Promises
+from tests.simulation.harness.shape import REPLACE_SECONDS, Shape
+from tests.simulation.harness.trace import Trace
+from tests.simulation.harness.work_costs import charged_work
+from tests.support.simulated.virtual_loop import run_virtual
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0

@@ -8,9 +8,9 @@ from random import Random
 from typing import Final
 
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
+from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios import bank, storm
 from tests.simulation.scenarios.scenario import Mutate, Outcome
-from tests.simulation.shape import Shape, draw_shape
 
 SECONDS: Final = 4.0
 SPLIT_PAUSE: Final = (0.02, 0.6)

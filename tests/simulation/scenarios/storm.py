@@ -20,8 +20,9 @@ from tests.simulation.checkers.local_indexes import index_differences
 from tests.simulation.checkers.reads import invented_reads, uncommitted_reads
 from tests.simulation.checkers.replicas import committed_values, converged, owners_of
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
-from tests.simulation.client import SimulatedClient
 from tests.simulation.faults.storm import JUMP_MAX
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
     START_SECONDS,
@@ -34,13 +35,12 @@ from tests.simulation.scenarios.scenario import (
     make_table,
     run_scenario,
 )
-from tests.simulation.shape import Shape, draw_shape
-from tests.simulation.simulated_machine import START_OF_TIME
 from tests.simulation.workloads.fleeting import ATTRIBUTE, FleetingWorkload
 from tests.simulation.workloads.history import History
 from tests.simulation.workloads.items import TABLE, ItemWorkload, table_definition
 from tests.simulation.workloads.schema import SchemaWorkload
 from tests.simulation.workloads.streams import StreamReader
+from tests.support.simulated.machine import START_OF_TIME
 
 CLOCKS_APART = JUMP_MAX + 3.0
 """By so many seconds a calendar may be ahead of the true time: it jumped, and drifted since."""

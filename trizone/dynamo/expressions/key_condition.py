@@ -13,16 +13,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from trizone.dynamo.errors import ApiError, validation
-from trizone.dynamo.expressions.tree import (
-    And,
-    BeginsWith,
-    Between,
-    Compare,
-    Condition,
-    Operand,
-    Path,
-    Value,
-)
+from trizone.dynamo.expressions.tree import And, BeginsWith, Between, Compare, Condition, Operand, Path, Value
 from trizone.dynamo.item import value_size
 from trizone.dynamo.keys import (
     HASH_KEY_SIZE_MAX,

@@ -1,0 +1,195 @@
+"""`trizone up` on real file systems without a free block."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import closing, contextmanager
+
+import boto3
+import pytest
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+from tests.chaos.harness.real_cluster import free_port
+from tests.chaos.harness.small_disks import small_disks
+from tests.support.launching import Up, eventually, is_alive, status_of, trizone_command
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.local.data_directory import DataDirectory
+from trizone.storagenode.storage import stop_files
+
+pytestmark = pytest.mark.slow
+KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]
+SETTINGS = ("--set", f"log_segment_bytes={8 << 20}", "--set", f"disk_reserve_bytes={8 << 20}")
+PATIENCE = 90
+
+
+@pytest.fixture
+def disks(tmp_path):
+    with small_disks(tmp_path) as made:
+        yield made
+
+
+@contextmanager
+def running(disks, data, port=0):
+    up = Up("--port", str(port), "--data", str(data), *SETTINGS, command=[*disks.enter, *trizone_command("up")])
+    try:
+        client = boto3.client(
+            "dynamodb",
+            endpoint_url=up.endpoint(),
+            region_name="us-east-1",
+            aws_access_key_id="test",
+            aws_secret_access_key="test",
+            config=Config(retries={"total_max_attempts": 1}),
+        )
+        with closing(client):
+            yield client
+    finally:
+        up.stop(signal.SIGTERM)
+        sys.stdout.write("\n".join(up.lines))
+
+
+def pids(disks, data):
+    return {process.name: process.pid for process in DataDirectory(disks.outside(data)).run_file().processes}
+
+
+def create(client, table):
+    client.create_table(
+        TableName=table,
+        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", PATIENCE)
+
+
+def accepts(client, table, count, size=10):
+    """Whether all these puts succeed. The only refusal allowed is the one for lack of space."""
+    try:
+        for number in range(count):
+            client.put_item(TableName=table, Item={"id": {"S": str(number)}, "data": {"B": os.urandom(size)}})
+    except ClientError as error:
+        if "short of disk space" not in str(error):
+            raise
+        return False
+    return True
+
+
+def count(client, table):
+    pages = client.get_paginator("scan").paginate(TableName=table, Select="COUNT", ConsistentRead=True)
+    return sum(page["Count"] for page in pages)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_all_disks_full(disks, tmp_path, kind):
+    disk, data = tmp_path / "disk", tmp_path / "disk/data"
+    disks.mount(kind, disk, 600)
+    port = free_port()
+    with running(disks, data, port) as client:
+        create(client, "small")
+        create(client, "large")
+        assert accepts(client, "small", 20)
+        assert accepts(client, "large", 70, 300_000)
+        before = pids(disks, data)
+        filler = disks.fill(disk)
+        eventually(lambda: not accepts(client, "small", 1))
+        assert count(client, "small") == 20
+        with pytest.raises(ClientError, match="short of disk space"):
+            create(client, "new")
+        client.delete_item(TableName="small", Key={"id": {"S": "19"}})
+        assert count(client, "small") == 19
+        filler.unlink()
+        eventually(lambda: accepts(client, "small", 30), PATIENCE)
+        disks.fill(disk)
+        assert all(map(is_alive, before.values()))
+    disks.fill(disk)
+    with running(disks, data, port) as client:
+        assert count(client, "small") == 30
+        disks.fill(disk)
+        eventually(lambda: not accepts(client, "small", 1))
+        client.delete_table(TableName="large")
+        eventually(lambda: accepts(client, "small", 40), PATIENCE)
+        assert count(client, "small") == 40
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_one_disk_full(disks, tmp_path, kind):
+    data, victim = tmp_path / "data", "us-east-1a-1"
+    folder = data / "nodes" / victim
+    with running(disks, data):
+        pass
+    saved = folder.rename(tmp_path / "saved")
+    disks.mount(kind, folder, 320)
+    disks.run("cp", saved / "identity.json", folder)
+    with running(disks, data) as client:
+        create(client, "items")
+        assert victim in leaders(data)
+        before = pids(disks, data)
+        filler = disks.fill(folder)
+        assert accepts(client, "items", 70, 300_000), "more than the full node's log can hold"
+        eventually(lambda: not leaders(data) & {victim, None})
+        assert pids(disks, data) == before
+        os.kill(before[victim], signal.SIGKILL)
+        assert accepts(client, "items", 80)
+        filler.unlink()
+        eventually(
+            lambda: all(len({each["applied"] for each in p["replicas"]}) == 1 for p in partitions(data)), PATIENCE
+        )
+        assert count(client, "items") == 80
+
+
+def partitions(data):
+    return status_of(data)["partitions"]
+
+
+def leaders(data):
+    return {partition["leader"] for partition in partitions(data)}
+
+
+STORES = """
+import os, sys
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+stores = LmdbStores(LocalDisk(), sys.argv[1] + "/partitions", sys.argv[1] + "/trash", lambda: 0)
+old = stores.open(1, 1)
+segment = LocalDisk().open(sys.argv[1] + "/segment", create=True)
+segment.allocate(8 << 20)
+segment.write_at(0, os.urandom(8 << 20))
+input("ready\\n")
+print(old.get(b"key"))
+segment.write_at(0, os.urandom(8 << 20))
+segment.sync()
+for make in (lambda: stores.open(2, 2), lambda: stores.restore(1, 1).open_empty()):
+    try:
+        make()
+    except Exception as error:
+        print(is_out_of_space(error))
+"""
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, tmp_path, kind):
+    disk = tmp_path / "disk"
+    disks.mount(kind, disk, 320)
+    command = [*disks.enter, sys.executable, "-c", STORES, str(disk)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
+        assert child.stdout.readline() == "ready\n"
+        disks.fill(disk)
+        output, _ = child.communicate("\n", PATIENCE)
+    assert (child.returncode, output.split()) == (0, ["None", "True", "True"])
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_stores_are_not_trusted_after_their_volume_was_mounted_again(disks, tmp_path, kind):
+    disk, container = tmp_path / "disk", tmp_path / "container"
+    disks.mount(kind, disk, 320)
+    stop_files.mark_running(LocalDisk(), str(disks.outside(disk)))
+    container.mkdir()
+    disks.run("mount", "--bind", disk, container)
+    assert stop_files.last_stop(LocalDisk(), str(disks.outside(container))) is stop_files.LastStop.PROCESS_CRASHED
+    disks.run("umount", container, disk)
+    disks.run("mount", "-o", "loop", disks.image(disk), disk)
+    assert stop_files.last_stop(LocalDisk(), str(disks.outside(disk))) is stop_files.LastStop.MACHINE_CRASHED

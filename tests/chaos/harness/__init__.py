@@ -1,0 +1,1 @@
+"""Clusters of real processes, the load on them, and the faults."""

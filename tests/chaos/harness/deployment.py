@@ -1,0 +1,136 @@
+"""A region whose processes a test starts one by one from their settings files, each in a version of its choice."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import signal
+import subprocess
+import sys
+import tomllib
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from tests.chaos.harness.http_client import HttpClient
+from tests.chaos.harness.real_cluster import DEADLINE_S, until
+from tests.support.launching import READY, Up
+from trizone.launcher.readiness import http_get
+
+ROOT = Path(__file__).parents[3]
+Version = Sequence[str]
+"""The command that stands for `trizone`."""
+CURRENT: Version = (sys.executable, "-P", "-m", "trizone")
+_ROLES = {"auto-admin": "autoadmin", "router": "router", "replicator": "replicator"}
+
+
+def version_at(commit: str, folder: Path) -> Version:
+    """Unpack a commit of this repository. Skips the test where the history is missing, as in a source archive."""
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=False)
+    if archive.returncode:
+        assert commit != os.environ.get("UPGRADE_FROM"), archive.stderr
+        pytest.skip(f"this checkout has no commit {commit}")
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    python = ("env", f"PYTHONPATH={folder}", sys.executable, "-P")
+    loaded = subprocess.check_output([*python, "-c", "import trizone; print(trizone.__file__)"], text=True)
+    assert loaded.startswith(str(folder))
+    return (*python, "-m", "trizone")
+
+
+class Deployment:
+    """The processes whose settings are in `data`/config."""
+
+    def __init__(self, data: Path) -> None:
+        self.data = data
+        self.settings = {path.stem: tomllib.loads(path.read_text()) for path in sorted(data.glob("config/*.toml"))}
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def names(self, role: str) -> list[str]:
+        return [name for name in self.settings if _role(name) == role]
+
+    def client(self, name: str) -> HttpClient:
+        """A client of the port that the routers share."""
+        host, _, port = self.settings["router-1"]["listen"].rpartition(":")
+        return HttpClient(host, int(port), name, Random(f"{self.data.name} {name}"))
+
+    def spawn(self, version: Version, *names: str) -> None:
+        for name in names:
+            command = [*version, _role(name), "--config", str(self.data / "config" / f"{name}.toml")]
+            with (self.data / f"{name}.out").open("ab") as log:
+                self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
+
+    async def start(self, version: Version, *names: str) -> None:
+        """Start these processes and wait until they are ready."""
+
+        async def ready() -> bool:
+            for name in names:
+                assert self.processes[name].poll() is None, self.log(name)
+            return None not in [await self.get(name, "/readyz") for name in names]
+
+        self.spawn(version, *names)
+        await until(ready, f"{names} are ready")
+
+    async def stop(self, *names: str) -> None:
+        for name in names:
+            self.processes[name].terminate()
+        for name in names:
+            assert await self.exit_code(name) == 0, self.log(name)
+
+    async def exit_code(self, name: str) -> int:
+        return await asyncio.to_thread(self.processes[name].wait, DEADLINE_S)
+
+    def log(self, name: str) -> str:
+        return (self.data / f"{name}.out").read_text()
+
+    async def get(self, name: str, path: str) -> bytes | None:
+        return await http_get(self.settings[name]["metrics_listen"], path)
+
+    async def gauge(self, metric: str) -> float:
+        """The highest value of `trizone_autoadmin_<metric>` on any member; -1 if none has it."""
+        pages = b"".join([await self.get(name, "/metrics") or b"" for name in self.names("autoadmin")]).decode()
+        return max(map(float, re.findall(rf"(?m)^trizone_autoadmin_{metric}(?:{{.*}})? (\S+)", pages)), default=-1)
+
+    async def reaches(self, metric: str, value: int) -> None:
+        async def reached() -> bool:
+            return await self.gauge(metric) == value
+
+        await until(reached, f"{metric} is {value}")
+
+    async def healthy(self) -> None:
+        """Wait until auto-admin has a leader, all nodes report to it, and no partition lacks a replica."""
+        await self.reaches("nodes_live", len(self.names("storagenode")))
+        await self.reaches("partitions_degraded", 0)
+
+
+def _regions_in(data: Path) -> list[Deployment]:
+    return [Deployment(config.parent) for config in sorted(data.rglob("config"))]
+
+
+def _role(name: str) -> str:
+    return next((role for prefix, role in _ROLES.items() if name.startswith(prefix)), "storagenode")
+
+
+@asynccontextmanager
+async def deployed(version: Version, data: Path, *options: str) -> AsyncIterator[list[Deployment]]:
+    """Let that version's `trizone up` found the regions and write their settings, then run them without it."""
+    up = Up("--port", "0", "--data", str(data), *options, command=[*version, "up"])
+    try:
+        await asyncio.to_thread(up.line_with, READY, 2 * DEADLINE_S)
+    finally:
+        await asyncio.to_thread(up.stop, signal.SIGTERM)
+    regions = _regions_in(data)
+    try:
+        for region in regions:
+            await region.start(version, *region.settings)
+            await region.healthy()
+        yield regions
+    finally:
+        for region in regions:
+            for process in region.processes.values():
+                process.kill()
+                process.wait()

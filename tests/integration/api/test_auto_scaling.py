@@ -1,0 +1,207 @@
+"""Both auto scaling APIs through boto3, in two regions."""
+
+import uuid
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.integration.regions.linked import Regions, until
+from trizone import Cluster
+from trizone.router.access.permissions import asks_of
+from trizone.router.access.policy_lint import policy_warnings
+
+EAST, WEST = "us-east-1", "eu-west-1"
+CONFIGURATION = "TargetTrackingScalingPolicyConfiguration"
+BOUNDS = {"MinCapacity": 1, "MaxCapacity": 50}
+
+
+@pytest.fixture(scope="module")
+def regions(tmp_path_factory):
+    with Regions(tmp_path_factory.mktemp("regions"), EAST, WEST) as regions:
+        yield regions
+
+
+@pytest.fixture(scope="module")
+def east(regions):
+    return regions.client(EAST)
+
+
+@pytest.fixture(scope="module")
+def scaling(regions):
+    return regions.client(EAST, "application-autoscaling")
+
+
+@pytest.fixture
+def table(east):
+    name = f"scaled-{uuid.uuid4()}"
+    shared = {
+        "KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}],
+        "ProvisionedThroughput": {"ReadCapacityUnits": 5, "WriteCapacityUnits": 5},
+    }
+    east.create_table(
+        TableName=name,
+        AttributeDefinitions=[{"AttributeName": "pk", "AttributeType": "S"}],
+        GlobalSecondaryIndexes=[{"IndexName": "idx", "Projection": {"ProjectionType": "ALL"}, **shared}],
+        **shared,
+    )
+    return name
+
+
+def target(table, direction="Write", index=""):
+    return {
+        "ServiceNamespace": "dynamodb",
+        "ResourceId": f"table/{table}" + (f"/index/{index}" if index else ""),
+        "ScalableDimension": f"dynamodb:{'index' if index else 'table'}:{direction}CapacityUnits",
+    }
+
+
+def policy(name="p", value=70.0, direction="Write"):
+    metric = {"PredefinedMetricType": f"DynamoDB{direction}CapacityUtilization"}
+    configuration = {"TargetValue": value, "PredefinedMetricSpecification": metric, "ScaleInCooldown": 0}
+    return {"PolicyName": name, "PolicyType": "TargetTrackingScaling", CONFIGURATION: configuration}
+
+
+def units(client, table):
+    shown = client.describe_table(TableName=table)["Table"]["ProvisionedThroughput"]
+    return shown["ReadCapacityUnits"], shown["WriteCapacityUnits"]
+
+
+def refused(text, call, **request):
+    with pytest.raises(ClientError, match=text):
+        call(**request)
+
+
+def replicate(east, table, **members):
+    east.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": WEST, **members}}])
+    until(
+        "it is active",
+        lambda: east.describe_table(TableName=table)["Table"]["Replicas"][0]["ReplicaStatus"] == "ACTIVE",
+    )
+
+
+def test_the_life_of_a_target_with_its_policy_and_tags(scaling, table):
+    named = target(table)
+    arn = scaling.register_scalable_target(**named, **BOUNDS, Tags={"a": "1", "b": "2"})["ScalableTargetARN"]
+    put = scaling.put_scaling_policy(**named, **policy())
+    scaling.register_scalable_target(**named, MaxCapacity=9, SuspendedState={"DynamicScalingInSuspended": True})
+    found = scaling.describe_scalable_targets(ServiceNamespace="dynamodb", ResourceIds=[named["ResourceId"]])
+    (shown,) = found["ScalableTargets"]
+    assert (shown["MinCapacity"], shown["MaxCapacity"], shown["ScalableTargetARN"]) == (1, 9, arn)
+    assert shown["SuspendedState"]["DynamicScalingInSuspended"]
+    (shown,) = scaling.describe_scaling_policies(**named, PolicyNames=["p"])["ScalingPolicies"]
+    assert shown == shown | policy() | named | {"PolicyARN": put["PolicyARN"]}
+    scaling.tag_resource(ResourceARN=arn, Tags={"c": "3"})
+    scaling.untag_resource(ResourceARN=arn, TagKeys=["a"])
+    assert scaling.list_tags_for_resource(ResourceARN=arn)["Tags"] == {"b": "2", "c": "3"}
+    scaling.delete_scaling_policy(**named, PolicyName="p")
+    refused("ObjectNotFound", scaling.delete_scaling_policy, **named, PolicyName="p")
+    scaling.deregister_scalable_target(**named)
+    refused("ObjectNotFound", scaling.deregister_scalable_target, **named)
+    refused("ResourceNotFound", scaling.list_tags_for_resource, ResourceARN=arn)
+
+
+def test_bounds_change_an_index_and_its_targets_go_with_it(east, scaling, table):
+    for direction in ("Read", "Write"):
+        scaling.register_scalable_target(**target(table, direction, "idx"), MinCapacity=8, MaxCapacity=9)
+    named = target(table, "Write", "idx")
+    (activity,) = until("it scales", lambda: scaling.describe_scaling_activities(**named)["ScalingActivities"])
+    assert activity["Description"] == "Setting write capacity units to 8."
+    (index,) = east.describe_table(TableName=table)["Table"]["GlobalSecondaryIndexes"]
+    assert (index["ProvisionedThroughput"]["WriteCapacityUnits"], units(east, table)) == (8, (5, 5))
+    listing = {"ServiceNamespace": "dynamodb", "ResourceIds": [named["ResourceId"]], "MaxResults": 1}
+    pages = scaling.get_paginator("describe_scalable_targets").paginate(**listing)
+    assert [len(page["ScalableTargets"]) for page in pages] == [1, 1]
+    east.update_table(TableName=table, GlobalSecondaryIndexUpdates=[{"Delete": {"IndexName": "idx"}}])
+    assert scaling.describe_scalable_targets(**listing)["ScalableTargets"] == []
+
+
+def test_wrong_requests(east, scaling, table):
+    named, register, put = target(table), scaling.register_scalable_target, scaling.put_scaling_policy
+    refused("does not exist", register, **target("missing"), **BOUNDS)
+    refused("does not exist", register, **target(table, index="missing"), **BOUNDS)
+    refused("Unsupported service namespace", register, **named | {"ServiceNamespace": "ecs"}, **BOUNDS)
+    refused("are required", register, **named)
+    refused("less than minimum", register, **named, MinCapacity=2, MaxCapacity=1)
+    refused("between 1 and", register, **named, MinCapacity=0, MaxCapacity=1)
+    refused("ObjectNotFound", put, **named, **policy())
+    register(**named, **BOUNDS)
+    refused("between '10.0' and '90.0', but was '90.1'", put, **named, **policy(value=90.1))
+    refused("only the predefined metric", put, **named, **policy(direction="Read"))
+    refused("only the policy type", put, **named, PolicyName="p", PolicyType="StepScaling")
+    put(**named, **policy())
+    refused("Only one", put, **named, **policy("second"))
+    refused("InvalidNextToken", scaling.describe_scaling_policies, **named, NextToken="é")
+    refused(f"Global table with name: '{table}' does not", east.describe_table_replica_auto_scaling, TableName=table)
+    east.update_table(TableName=table, BillingMode="PAY_PER_REQUEST")
+    refused("not scalable", register, **target(table, "Read"), **BOUNDS)
+
+
+def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east, table):
+    def update(minimum):
+        return {
+            "MinimumUnits": minimum,
+            "MaximumUnits": 50,
+            "ScalingPolicyUpdate": {CONFIGURATION: {"TargetValue": 60}},
+        }
+
+    def reads(region, members):
+        replica = {"RegionName": region, "ReplicaProvisionedReadCapacityAutoScalingUpdate": members}
+        return {"TableName": table, "ReplicaUpdates": [replica]}
+
+    def settings():
+        replicas = east.describe_table_replica_auto_scaling(TableName=table)["TableAutoScalingDescription"]["Replicas"]
+        return {each["RegionName"]: each["ReplicaProvisionedReadCapacityAutoScalingSettings"] for each in replicas}
+
+    west, change = regions.client(WEST), east.update_table_replica_auto_scaling
+    replicate(east, table)
+    change(**reads(WEST, update(20)), ProvisionedWriteCapacityAutoScalingUpdate=update(7))
+    until("both scale", lambda: (units(east, table), units(west, table)) == ((5, 7), (20, 7)))
+    assert settings()[EAST] == {"AutoScalingDisabled": True, "ScalingPolicies": []}
+    assert settings()[WEST]["ScalingPolicies"][0]["PolicyName"] == f"DynamoDBReadCapacityUtilization:table/{table}"
+    west.update_table_replica_auto_scaling(**reads(WEST, {"AutoScalingDisabled": True}))
+    until("the change arrives", lambda: settings()[WEST] == settings()[EAST])
+    assert units(east, table) == (5, 7)
+    refused("ResourceNotFound", change, **reads("sa-east-1", update(1)))
+    refused("'MaximumUnits', 'ScalingPolicyUpdate' are required", change, **reads(WEST, {"MinimumUnits": 1}))
+
+    change(**reads(EAST, update(2)))
+    linked_role, own_role = settings()[EAST]["AutoScalingRoleArn"], "arn:aws:iam::000000000000:role/scaler"
+    change(**reads(EAST, {**update(3), "AutoScalingRoleArn": linked_role}))
+    denial = f"iam:PassRole on resource: {own_role}"
+    refused(denial, change, **reads(EAST, {**update(4), "AutoScalingRoleArn": own_role}))
+    assert settings()[EAST]["MinimumUnits"] == 3
+
+
+def test_a_replica_keeps_its_read_override(regions, east, table):
+    west = regions.client(WEST)
+    replicate(east, table, ProvisionedThroughputOverride={"ReadCapacityUnits": 7})
+    east.update_table(TableName=table, ProvisionedThroughput={"ReadCapacityUnits": 6, "WriteCapacityUnits": 6})
+    until("only the writes follow", lambda: units(west, table) == (7, 6))
+    update = {"RegionName": WEST, "ProvisionedThroughputOverride": {"ReadCapacityUnits": 9}}
+    shown = east.update_table(TableName=table, ReplicaUpdates=[{"Update": update}])["TableDescription"]
+    assert shown["Replicas"][0]["WarmThroughput"]["ReadUnitsPerSecond"] == 9
+    until("the override arrives", lambda: units(west, table) == (9, 6))
+
+
+def test_a_signature_holds_only_for_its_own_service():
+    def signed_for(client, service):
+        client.meta.events.register_first(
+            "choose-signer", lambda context, **_: context.update(signing={"signing_name": service})
+        )
+        return client
+
+    with Cluster(credentials=("key", "secret")) as cluster:
+        scaling = cluster.client("application-autoscaling")
+        assert scaling.describe_scalable_targets(ServiceNamespace="dynamodb")["ScalableTargets"] == []
+        describe = signed_for(scaling, "dynamodb").describe_scalable_targets
+        refused("correct service: 'application-autoscaling'", describe, ServiceNamespace="dynamodb")
+        refused("correct service: 'dynamodb'", signed_for(cluster.client(), "application-autoscaling").list_tables)
+
+
+def test_policies_know_the_actions():
+    action = "application-autoscaling:RegisterScalableTarget"
+    own, of_table = asks_of(action, target("orders", index="idx"), EAST)
+    assert (own.action, of_table.action, of_table.table) == (action, "dynamodb:UpdateTable", "orders")
+    document = f'{{"Statement": {{"Effect": "Allow", "Action": "{action}", "Resource": "{own.resource}"}}}}'
+    assert policy_warnings(document, "000000000000", [EAST]) == []
+    assert action in policy_warnings(document.replace("Register", "Regster"), "000000000000", [EAST])[0]

@@ -1,0 +1,226 @@
+"""`trizone table export` and `import` against a cluster that checks signatures."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import json
+import subprocess
+import sys
+import uuid
+
+import pytest
+
+from tests.integration.backups.transfers import EVERY_TYPE, items, lines, new_table
+from trizone import Cluster
+from trizone.__main__ import main
+from trizone.cluster.objects.folder import FolderStore
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.formats.export_lines import ItemChange
+from trizone.formats.manifests import Export
+from trizone.router.jobs.table_scan import RecordPage
+from trizone.router.transfers.export_writer import ExportState, ExportWriter
+
+
+@pytest.fixture(scope="module")
+def client():
+    with Cluster(credentials=("key", "secret")) as cluster:
+        yield cluster.client()
+
+
+@pytest.fixture
+def table(client, capsys, monkeypatch):
+    """Runs `trizone table …`, and returns its exit code and output."""
+    for name, value in {"ACCESS_KEY_ID": "key", "SECRET_ACCESS_KEY": "secret", "REGION": "us-east-1"}.items():
+        monkeypatch.setenv(f"AWS_{name}", value)
+    monkeypatch.delenv("AWS_SESSION_TOKEN", raising=False)
+
+    def run(*arguments):
+        code = main(["table", *map(str, arguments), "--endpoint", client.meta.endpoint_url])
+        return code, "".join(capsys.readouterr())
+
+    return run
+
+
+@pytest.fixture
+def name():
+    return uuid.uuid4().hex
+
+
+@pytest.mark.parametrize(("kind", "units"), [("json", 0), ("ion", 7)])
+def test_a_copy_has_the_items_schema_tags_and_time_to_live(client, table, tmp_path, name, kind, units):
+    def keys(*names):
+        return [{"AttributeName": n, "KeyType": role} for n, role in zip(names, ("HASH", "RANGE"), strict=False)]
+
+    def state(name):
+        described = client.describe_table(TableName=name)["Table"]
+        members = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes")
+        return (
+            [described[member] for member in ("KeySchema", "ProvisionedThroughput", "StreamSpecification")],
+            [(index["KeySchema"], index["Projection"]) for member in members for index in described[member]],
+            client.list_tags_of_resource(ResourceArn=described["TableArn"])["Tags"],
+            client.describe_time_to_live(TableName=name)["TimeToLiveDescription"]["AttributeName"],
+            items(client, name),
+        )
+
+    capacity = {"ProvisionedThroughput": {"ReadCapacityUnits": units, "WriteCapacityUnits": 5_000}} if units else {}
+    index = {"Projection": {"ProjectionType": "INCLUDE", "NonKeyAttributes": ["text"]}}
+    client.create_table(
+        TableName=name,
+        KeySchema=keys("pk", "exact"),
+        AttributeDefinitions=[{"AttributeName": each, "AttributeType": "N"} for each in ("pk", "exact", "n")],
+        LocalSecondaryIndexes=[{"IndexName": "local", "KeySchema": keys("pk", "n"), **index}],
+        GlobalSecondaryIndexes=[{"IndexName": "global", "KeySchema": keys("n"), **index, **capacity}],
+        StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"},
+        Tags=[{"Key": "team", "Value": "a"}],
+        **capacity or {"BillingMode": "PAY_PER_REQUEST"},
+    )
+    client.update_time_to_live(TableName=name, TimeToLiveSpecification={"Enabled": True, "AttributeName": "until"})
+    for number in range(3):
+        client.put_item(TableName=name, Item={"pk": {"N": str(number)}, **EVERY_TYPE})
+    before = state(name)
+    assert table("export", name, tmp_path / "out", "--format", kind)[0] == 0
+    assert "already has items" in table("import", tmp_path / "out")[1]
+    client.delete_table(TableName=name)
+    assert table("import", tmp_path / "out") == (0, f"Imported 3 rows from 1 file into {name}.\n")
+    assert state(name) == before
+
+
+def test_good_rows_of_mixed_files_stay_and_bad_ones_are_reported(client, table, tmp_path, name):
+    (tmp_path / "a.json").write_text(lines([1]) + "\n{oops\n" + lines([2]))
+    (tmp_path / "b.json.gz").write_bytes(gzip.compress(lines([3] * 2).encode()))
+    (tmp_path / "c.CSV").write_text('\ufeffpk;note;price\r\n4;"x\r\ny";1.50\r\n;;\r\n;no key;\r\n5;;\x1b\r\n', "utf-8")
+    (tmp_path / "._c.csv").write_bytes(b"\0\5")
+    assert "Attributes: pk, note, price" in table("import", tmp_path, "--name", name)[1]
+    assert table("import", tmp_path, "--name", name, "--key", "typo")[0] == 1
+    code, output = table("import", tmp_path, "--name", name, "--key", "pk", "--number", "price")
+    assert code == 1
+    places = [line.split(": ")[0].rpartition("/")[2] for line in output.splitlines() if line.startswith("/")]
+    assert places == ["a.json:3", "c.CSV:5", "c.CSV:6"]
+    assert "The table has 4 items" in output
+    assert "\x1b" not in output
+    assert items(client, name)[3:] == [{"pk": {"N": "4"}, "note": {"S": "x\r\ny"}, "price": {"N": "1.5"}}]
+
+
+def test_an_export_is_checked_against_its_manifest(client, table, tmp_path, name):
+    table("export", new_table(client, 2), tmp_path)
+    (file,) = tmp_path.rglob("*.gz")
+    file.write_bytes(gzip.compress(lines([8]).encode()))
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, "checksum differs" in output) == (1, True)
+    file.unlink()
+    assert "is missing" in table("import", tmp_path, "--name", name, "--append")[1]
+    file.with_suffix("").write_text(lines([9]))
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, "it has 1 row, and its manifest says 2" in output) == (1, True)
+    file.with_suffix("").write_text(lines([8, 9]))
+    file.with_name(f"{file.name[:13]}leftover.json").write_text(lines([7]))
+    assert table("import", tmp_path, "--name", name, "--append")[0] == 0
+    assert [item["pk"]["N"] for item in items(client, name)] == ["8", "9"]
+    next(tmp_path.rglob("manifest-files.json")).write_text("")
+    assert "lists 0 of its 2 items" in table("import", tmp_path, "--name", name, "--append")[1]
+    for marker in ("manifest-summary.json", "_started"):
+        next(tmp_path.rglob(marker)).unlink()
+        assert "unfinished" in table("import", tmp_path)[1]
+
+
+def test_files_that_the_manifest_lacks_replace_no_exported_row(client, table, tmp_path, name):
+    def rows(*keys):
+        return "\n".join(json.dumps({"Item": {"pk": {"N": str(key)}, "stale": {"BOOL": True}}}) for key in keys)
+
+    table("export", exported := new_table(client, 2), tmp_path)
+    (file,), before = tmp_path.rglob("*.gz"), items(client, exported)
+    strays = [f"{'z' * 26}.json.gz", f"{'2' * 26}.json", f"copy of {file.name}", file.name.replace(".", " (1).", 1)]
+    for stray in strays:
+        file.with_name(stray).write_bytes(gzip.compress(rows(0, 1, 7).encode()))
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, output.count("the manifest does not list it"), items(client, name)) == (0, 4, before)
+    file.with_name("zzcustomerordersfromlastquarter more.json").write_text(rows(1, 8))
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, "more.json: not part of the export" in output) == (0, True)
+    assert items(client, name) == [*before, json.loads(rows(8))["Item"]]
+
+
+def test_a_shortened_schema_file_is_called_broken(client, table, tmp_path, name):
+    table("export", new_table(client, 1), tmp_path)
+    next(tmp_path.rglob("table.json")).write_text('{"Table": {"Attr')
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, "table.json: skipped, because it is broken" in output) == (2, True)
+    assert table("import", tmp_path, "--name", name, "--key", "pk")[0] == 0
+
+
+def test_incremental_exports_are_applied_after_the_newest_full_one(client, table, tmp_path, name):
+    def write(since, time, *records):
+        async def source(_):
+            yield RecordPage(records, 0, b"", 1.0)
+
+        export = Export(arn=f":table/{name}/export/{time}", table_id="t", started=0, time=time, since=since, bucket="b")
+        writer = ExportWriter(export, FolderStore(tmp_path), SystemClock(), SeededRandom(1), lambda _: asyncio.sleep(0))
+        asyncio.run(writer.write(source, ExportState()))
+
+    key = [b'{"pk":{"N":"%d"}}' % number for number in range(5)]
+    write(None, 1, key[0])
+    write(1, 2, ItemChange(0, key[1], key[1], b""))
+    write(None, 3, key[1], key[2])
+    write(9, 10, ItemChange(0, key[3], key[3], b""), ItemChange(0, key[4], b"", key[4]))
+    write(3, 8, ItemChange(0, key[2], key[2], b""), ItemChange(0, key[3], b"", key[3]))
+    described = client.describe_table(TableName=new_table(client))
+    (tmp_path / "described.json").write_text(json.dumps(described, default=str), "utf-16")
+    code, output = table("import", tmp_path, "--schema", tmp_path / "described.json", "--name", name)
+    assert (code, output.count("no export has the changes")) == (0, 1)
+    assert [item["pk"]["N"] for item in items(client, name)] == ["1", "4"]
+    write(9.5, 11)
+    code, output = table("import", tmp_path, "--name", name, "--append")
+    assert (code, output.count("may keep an outdated state")) == (1, 1)
+
+
+@pytest.mark.usefixtures("table")
+def test_the_commands_run_as_programs(client, tmp_path, name):
+    for arguments in (["export", new_table(client, 1), tmp_path], ["import", tmp_path, "--name", name]):
+        command = [sys.executable, "-m", "trizone", "table", *arguments, "--endpoint", client.meta.endpoint_url]
+        subprocess.run(command, check=True)
+    assert len(items(client, name)) == 1
+
+
+def test_mistakes_get_one_sentence(client, table, tmp_path, monkeypatch):
+    file = tmp_path / "a b.json"
+    file.write_text("[]")
+    for arguments, message in [
+        (("export", "missing", tmp_path), "missing not found"),
+        (("export", new_table(client), file), "cannot be written"),
+        (("import", tmp_path / "missing"), "No such file"),
+        (("import", file, "--key", "pk"), "is no table name"),
+        (("import", file, "--schema", file), "neither the output of DescribeTable"),
+    ]:
+        code, output = table(*arguments)
+        assert (code > 0, message in output, output.count("\n")) == (True, True, 1), output
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    assert "Set AWS_ACCESS_KEY_ID" in table("export", "any", tmp_path)[1]
+
+
+def test_a_misspelled_number_column_imports_nothing(client, table, name, tmp_path):
+    (tmp_path / "a.csv").write_text("id,price\n" + "a,\n" * 200 + "b,2\n")
+    command = ("import", tmp_path, "--name", name, "--key", "id", "--number")
+    code, output = table(*command, "Price")
+    assert (code, name in client.list_tables()["TableNames"]) == (2, False)
+    assert "No row has a value for 'Price'" in output
+    assert table(*command, "price")[0] == 0
+
+
+def test_text_that_is_not_unicode_and_a_link_loop_are_reported(table, name, tmp_path):
+    (tmp_path / "a.csv").write_text('id (S),a (L)\n1,"[""\\ud800""]"\n2,[]\n')
+    assert "is no table name" in table("import", tmp_path, "--name", "gr\udcf6sse")[1]
+    assert "a.csv:2: The text has a \\u escape" in table("import", tmp_path, "--name", name, "--key", "id")[1]
+    (tmp_path / "loop").symlink_to("loop")
+    assert "cannot be written" in table("export", name, tmp_path / "loop")[1]
+
+
+def test_append_refuses_another_key_type_unless_it_is_guessed(client, table, tmp_path, name):
+    (path := tmp_path / "rows.csv").write_text("id,v\n1,a\n")
+    command = ("import", path, "--name", name, "--append", "--key")
+    assert table(*command, "id:N")[0] == 0
+    path.write_text("id,v\n2,b\n")
+    assert "has the type N, not S" in table(*command, "id:S")[1]
+    assert client.scan(TableName=name, ConsistentRead=True)["Count"] == 1
+    assert table(*command, "id")[0] == 0

@@ -1,0 +1,1 @@
+"""Small models of a cluster, in which random events happen."""

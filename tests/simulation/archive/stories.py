@@ -1,0 +1,62 @@
+"""Runs a story against a cluster with an archive, and looks into that archive."""
+
+from __future__ import annotations
+
+from tests.simulation.checkers.restores import table_request
+from tests.simulation.harness.noticed import noticed_errors
+from tests.simulation.harness.shape import Shape
+from tests.simulation.scenarios.backups import small_sizes
+from tests.simulation.scenarios.histories import TABLE, ClusterCopy, Histories
+from tests.simulation.scenarios.scenario import started
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.archive.folder import TableFolder
+
+DAY_S = 86_400
+
+
+def run(story):
+    """Give the story a cluster with a table that has items."""
+
+    async def whole():
+        world = Histories(4)
+        world.shape, world.store.delay_s = Shape(settings=world.shape.settings), 0
+        copy = ClusterCopy(world, "only")
+        try:
+            await started(copy.cluster)
+            await copy.call("CreateTable", **table_request(TABLE))
+            await copy.write()
+            return await story(copy, world.store.objects)
+        finally:
+            await copy.cluster.close()
+
+    with small_sizes(), noticed_errors() as errors:
+        result = run_virtual(whole())
+    assert errors == []
+    return result
+
+
+def problems(copy):
+    return "\n".join(copy.cluster.auto_admin.service.archive.status().problems)
+
+
+async def restored(copy, backup):
+    return await copy.restored("RestoreTableFromBackup", BackupArn=backup[0])
+
+
+def folder_of(copy):
+    return TableFolder(copy.world.store, copy.root.name, copy.topology.table_named(TABLE).id)
+
+
+def context_of(copy):
+    return copy.cluster.auto_admin.service.archive._archiver._context
+
+
+def watch(store, method, before):
+    """Await `before(key)` ahead of each call."""
+    original = getattr(store, method)
+
+    async def watched(key, *more):
+        await before(key)
+        return await original(key, *more)
+
+    setattr(store, method, watched)

@@ -1,0 +1,350 @@
+"""A fork that cannot copy yet, beside a history that has deleted the backups which they shared."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+import pytest
+
+from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, run, watch
+from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
+from trizone.autoadmin.archive.backups import BackupKeeper
+from trizone.cluster.archive.catalog_copy import read_latest
+from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.objects.memory import MemoryObjectStore
+from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
+from trizone.router.backups import restore_job
+
+PINNED = "is still copying from this history"
+
+
+class Disk:
+    """Without hard links. It is `ample`, `tight` for copies, at its `reserve`, or `full` to the last inode."""
+
+    def __init__(self, store, state):
+        self.state = state
+        store.link, store.has_ample_room = self._link, self._has_ample_room
+        watch(store, "put", self._refuse)
+
+    async def _link(self, _source, _key):
+        return False
+
+    async def _has_ample_room(self, _key, _size):
+        return self.state == "ample"
+
+    async def _refuse(self, key):
+        if self.state == "full":
+            raise StoreUnavailableError(f"{key}: No space left on device")
+        if self.state == "reserve" and "/data/" in key:
+            raise StoreFullError("full")
+
+
+@contextlib.asynccontextmanager
+async def parted(fork, state):
+    """A copy starts first and deletes the backups, so the original forks. Yields the copy and the disk."""
+    for _ in range(2):
+        await fork.back_up()
+        await fork.write()
+    await fork.stop()
+    other = ClusterCopy(fork.world, "other", fork)
+    try:
+        await other.start()
+        await other.note_moment()
+        while other.backups:
+            await other.delete_backup()
+        await asyncio.sleep(2)
+        disk = Disk(fork.world.store, state)
+        await fork.start()
+        await fork.until(lambda: "waits for free space" in problems(fork), "wait")
+        await other.write()
+        await asyncio.sleep(2)
+        yield other, disk
+    finally:
+        await other.cluster.close()
+
+
+async def pass_time(copy, seconds):
+    copy.world.clock.skew += seconds
+    await asyncio.sleep(4)
+
+
+async def assert_restorable(copy):
+    for key, (_, _, items) in copy.backups.items():
+        assert await archived_items(copy.world.store, BACKUPS.get(copy.topology.records, key).source) == items
+
+
+def deleted_backups(other):
+    return [key for key in other.world.store.objects if key.startswith(f"clusters/{other.root.name}/backups/")]
+
+
+def test_a_full_disk_frees_what_a_fork_needs_only_after_it_has_copied(monkeypatch):
+    logged = []
+    monkeypatch.setattr("trizone.autoadmin.archive.archiver._log.warning", lambda text, *at: logged.append(text % at))
+
+    async def story(fork, objects):
+        async with parted(fork, "reserve") as (other, disk):
+            await pass_time(fork, 61)
+            assert context_of(other).is_short_of_space
+            await assert_restorable(fork)
+            assert f"clusters/{fork.root.name} {PINNED}" in problems(other)
+            assert "".join(logged).count(PINNED) == 1
+            await other.write()
+            await fork.write()
+            disk.state = "ample"
+            await other.until(lambda: not deleted_backups(other), "free the space")
+            await assert_restorable(fork)
+            assert (PINNED in problems(other), [key for key in objects if key.startswith("pins/")]) == (False, [])
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_pin_lasts_while_its_fork_runs_and_one_grace_period_more():
+    async def story(fork, objects):
+        async with parted(fork, "tight") as (other, _):
+            for _ in range(3):
+                await pass_time(fork, 0.6 * DAY_S)
+            await assert_restorable(fork)
+            assert len([key for key in objects if key.startswith("pins/")]) == 2
+            await fork.stop()
+            await pass_time(fork, 0.9 * DAY_S)
+            assert deleted_backups(other)
+            await pass_time(fork, 0.2 * DAY_S)
+            await other.until(lambda: not deleted_backups(other), "free the space")
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_pin_that_cannot_be_renewed_is_reported_and_still_holds():
+    async def story(fork, _):
+        async with parted(fork, "reserve") as (_, disk):
+            disk.state = "full"
+            await pass_time(fork, 0.5 * DAY_S)
+            assert "cannot renew its pin" in problems(fork)
+            await assert_restorable(fork)
+            disk.state = "reserve"
+            await asyncio.sleep(3)
+            await pass_time(fork, 0.7 * DAY_S)
+            await assert_restorable(fork)
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_fork_of_a_fork_pins_both_parents():
+    async def story(fork, _):
+        async with parted(fork, "tight") as (other, _):
+            await fork.stop()
+            second = ClusterCopy(fork.world, "second", fork)
+            try:
+                await fork.start()
+                while fork.backups:
+                    await fork.delete_backup()
+                await asyncio.sleep(2)
+                await fork.stop()
+                await second.start()
+                await second.until(lambda: len(second.root.lineage) == 3, "fork")
+                for _ in range(3):
+                    await pass_time(fork, 0.6 * DAY_S)
+                await assert_restorable(second)
+                assert f"clusters/{second.root.name} {PINNED}" in problems(other)
+            finally:
+                await second.cluster.close()
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_backup_that_is_lost_already_pins_nothing():
+    async def story(fork, objects):
+        async with parted(fork, "tight") as (other, disk):
+            del objects[max(deleted_backups(other))]
+            disk.state = "ample"
+            await fork.until(lambda: "cannot be restored" in problems(fork), "miss the backup")
+            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_pin_keeps_merged_changes_until_the_operator_deletes_it():
+    """Merged runs have no grace period, and the fork of a running cluster may inherit them."""
+
+    async def story(copy, objects):
+        await copy.note_moment()
+        await copy.write()
+        await copy.note_moment()
+        small = {folder_of(copy).data + run.name for run in (await folder_of(copy).manifest()).runs}
+        objects[pin := f"pins/fork/{copy.root.name}/{'9' * 14}"] = objects["pins/desktop.ini"] = b""
+        for _ in range(20):
+            await copy.write()
+            await copy.note_moment()
+        await asyncio.sleep(4)
+        assert small - {folder_of(copy).data + run.name for run in (await folder_of(copy).manifest()).runs}
+        assert small <= objects.keys()
+        del objects[pin]
+        await copy.until(lambda: not small <= objects.keys(), "free the space")
+
+    run(story)
+
+
+def test_a_fork_that_gives_up_what_it_inherits_stops_waiting_for_space():
+    async def story(fork, objects):
+        await fork.note_moment()
+        async with parted(fork, "tight"):
+            while fork.backups:
+                await fork.delete_backup()
+            await asyncio.sleep(3)
+            assert any(key.startswith("pins/") for key in objects)
+            await fork.end_recovery()
+            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
+    async def story(fork, objects):
+        async def fill_later(*arguments):
+            await copied.wait()
+            await fill(*arguments)
+
+        copied, fill = asyncio.Event(), restore_job._fill
+        monkeypatch.setattr(restore_job, "_fill", fill_later)
+        async with parted(fork, "reserve") as (_, disk):
+            arn, _, items = max(fork.backups.values(), key=lambda each: each[0])
+            restoring = asyncio.create_task(fork.restored("RestoreTableFromBackup", BackupArn=arn))
+            await pass_time(fork, 61)
+            disk.state = "ample"
+            await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
+            await asyncio.sleep(15)
+            assert "may still need" in problems(fork)
+            copied.set()
+            assert await restoring == items
+            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.parametrize("sign", ["status", "pin"])
+def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
+    async def story(fork, objects):
+        async def slowly(key):
+            if key.startswith("catalogs/"):
+                await asyncio.sleep(2)
+
+        def is_pinned():
+            return any(key.startswith("pins/") for key in objects)
+
+        await fork.back_up()
+        await fork.stop()
+        other = ClusterCopy(fork.world, "other", fork)
+        try:
+            await other.start()
+            await other.delete_backup()
+            await other.stop()
+        finally:
+            await other.cluster.close()
+        watch(fork.world.store, "put", slowly)
+        watch(fork.world.store, "get", slowly)
+        await fork.start()
+        if sign == "pin":
+            await fork.until(is_pinned, "pin")
+            await fork.until(lambda: not is_pinned(), "remove its pin")
+        else:
+            await fork.until(lambda: "has forked" in (text := problems(fork)) and "still need" not in text, "copy")
+        alone = MemoryObjectStore()
+        alone.objects = {key: data for key, data in objects.items() if fork.root.name in key}
+        latest = await read_latest(alone, fork.root.name)
+        for key, (_, _, items) in fork.backups.items():
+            assert await archived_items(alone, latest.backups[key].source) == items
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups():
+    async def refuse(key):
+        if key.startswith("catalogs/"):
+            raise StoreUnavailableError(f"{key}: Input/output error")
+
+    async def story(fork, objects):
+        async with parted(fork, "tight") as (_, disk):
+            watch(fork.world.store, "put", refuse)
+            disk.state = "ample"
+            await fork.until(lambda: "may still need" in problems(fork), "copy")
+            for _ in range(3):
+                await pass_time(fork, 0.6 * DAY_S)
+            latest = await read_latest(fork.world.store, fork.root.name)
+            for key, (_, _, items) in fork.backups.items():
+                assert await archived_items(fork.world.store, latest.backups[key].source) == items
+            while fork.backups:
+                await fork.delete_backup()
+            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(monkeypatch):
+    async def read_later(*arguments):
+        await asyncio.sleep(0.1)
+        return is_readable and await read(*arguments)
+
+    async def story(fork, objects):
+        nonlocal is_readable
+        await fork.note_moment()
+        await fork.call("DeleteTable", TableName=TABLE)
+        await fork.stop()
+        other = ClusterCopy(fork.world, "other", fork)
+        try:
+            await other.start()
+            await asyncio.sleep(3)
+        finally:
+            await other.cluster.close()
+        await fork.start()
+        await fork.until(lambda: "has forked" in problems(fork), "fork")
+        await asyncio.sleep(10)
+        assert ("still need" in problems(fork), any(key.startswith("pins/") for key in objects)) == (True, True)
+        is_readable = True
+        await fork.until(lambda: "still need" not in problems(fork), "finish the backup")
+
+    is_readable, read = False, BackupKeeper._read
+    monkeypatch.setattr(BackupKeeper, "_read", read_later)
+    run(story)
+
+
+def test_a_fork_of_a_fork_restores_what_only_the_middle_history_still_has():
+    async def story(fork, _):
+        async with parted(fork, "reserve") as (other, disk):
+            await fork.stop()
+            second = ClusterCopy(fork.world, "second", fork)
+            try:
+                await fork.start()
+                await pass_time(fork, 61)
+                disk.state = "ample"
+                await other.until(lambda: not deleted_backups(other), "free the space")
+                disk.state = "tight"
+                await second.start()
+                await second.until(lambda: "waits for free space" in problems(second), "wait")
+                await assert_restorable(second)
+            finally:
+                await second.cluster.close()
+
+    run(story)
+
+
+def test_a_fork_that_cannot_pin_still_copies_its_catalog():
+    async def refuse(key):
+        if key.startswith("pins/"):
+            raise StoreUnavailableError(f"{key}: Permission denied")
+
+    async def story(fork, _):
+        watch(fork.world.store, "put", refuse)
+        async with parted(fork, "tight"):
+            assert "cannot renew its pin" in problems(fork)
+            assert (await read_latest(fork.world.store, fork.root.name)).backups.keys() == fork.backups.keys()
+
+    run(story)

@@ -1,0 +1,87 @@
+"""A restarted process reports that it is in sync only when the next one may be stopped."""
+
+import asyncio
+
+import pytest
+
+from tests.simulation.control_plane.members import AutoAdmins
+from tests.simulation.harness.snapshot_cluster import run
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.storagenode.catch_up import waiting_for
+
+
+def synced(member):
+    return member.node is not None and bool(member.node.address) and not waiting_for(member.node)
+
+
+def commits(member):
+    return {hosted.partition_id: hosted.replica.commit for hosted in member.node.replicas}
+
+
+@pytest.mark.parametrize("source", ["log", "snapshot", "empty disk"])
+def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
+    async def story(world):
+        await world.start()
+        restarted, other, _ = world.cluster.nodes
+        await restarted.crash()
+        await world.write(1200 if source == "snapshot" else 20)
+        if source == "snapshot":
+            await world.rest()
+        elif source == "empty disk":
+            restarted.lose_disk()
+        missed = commits(other)
+        restarted.start()
+        assert await world.cluster.until(lambda: synced(restarted), 60, step=0.0005)
+        assert all(commits(restarted)[partition] >= position for partition, position in missed.items())
+        assert source != "snapshot" or restarted.node.installer.installed
+        assert not any(hosted.replica.membership.joint for hosted in restarted.node.replicas)
+        await other.crash()
+        assert await world.put(1)
+        await world.check_items()
+
+    run(1, story, in_memory=True)
+
+
+def test_a_cold_start_needs_a_majority_and_no_auto_admin():
+    async def story(world):
+        await world.start()
+        cluster = world.cluster
+        first, second, _ = cluster.nodes
+        for member in (cluster.auto_admin, *cluster.nodes):
+            await member.crash()
+        first.start()
+        assert not await cluster.until(lambda: synced(first), 5)
+        second.start()
+        assert await cluster.until(lambda: synced(first) and synced(second), 10)
+        await second.crash()
+        assert await cluster.until(lambda: not synced(first), 5)
+
+    run(1, story, in_memory=True)
+
+
+def test_nodes_stay_in_sync_under_load():
+    async def story(world):
+        await world.start()
+        assert await world.cluster.until(lambda: all(map(synced, world.cluster.nodes)), 10)
+        writing = asyncio.ensure_future(world.write(100))
+        while not writing.done():
+            assert all(map(synced, world.cluster.nodes))
+            await asyncio.sleep(0.002)
+
+    run(1, story, in_memory=True)
+
+
+def test_an_auto_admin_without_a_leader_is_not_in_sync():
+    async def story():
+        members = world.cluster.auto_admins
+        await world.start()
+        await world.until(lambda: not any(member.service.waiting_for() for member in members))
+        survivor = next(member for member in members if member is not world.leader())
+        for member in members:
+            if member is not survivor:
+                await member.crash()
+        assert await world.cluster.until(lambda: bool(survivor.service.waiting_for()), 5)
+        await world.cluster.close()
+
+    world = AutoAdmins(1)
+    run_virtual(story())

@@ -1,0 +1,110 @@
+"""The feature level rises only when every process and linked region supports it, and never falls."""
+
+from __future__ import annotations
+
+import asyncio
+
+import msgspec
+import pytest
+
+from tests.simulation.harness.linked_regions import EAST, WEST, LinkedRegions, run
+from trizone.autoadmin.level_reports import SETTLE_SECONDS
+from trizone.cluster.features import SUPPORTED_LEVEL
+
+LONG_ENOUGH = SETTLE_SECONDS + 5
+NEWEST = (SUPPORTED_LEVEL, SUPPORTED_LEVEL)
+REPORTERS = {
+    "storage node": "trizone.storagenode.admin_session.SUPPORTED_LEVEL",
+    "router": "trizone.cluster.clients.catalog.SUPPORTED_LEVEL",
+    "auto-admin": "trizone.autoadmin.consensus.gathering.SUPPORTED_LEVEL",
+}
+
+
+def levels(regions: LinkedRegions, region: str = EAST) -> tuple[int, int]:
+    topology = regions.topology(region)
+    return topology.required_level, topology.feature_level
+
+
+async def limit(regions: LinkedRegions, level: int, *names: str, lose_disks: bool = False) -> None:
+    """Start the auto-admins of these regions with another `feature_level_max`."""
+    for name in names:
+        for member in regions.clusters[name].auto_admins:
+            await member.crash(power_lost=False)
+            member._settings = msgspec.structs.replace(member._settings, feature_level_max=level)
+            if lose_disks:
+                member.lose_disk()
+    await regions.start()
+
+
+def test_a_new_cluster_starts_at_the_newest_level_and_never_loses_it() -> None:
+    async def story(regions: LinkedRegions) -> None:
+        await regions.start()
+        router = regions.clusters[EAST].routers[0].router
+        assert router is not None
+        assert router.catalog.topology.feature_level == SUPPORTED_LEVEL
+        await regions.create(EAST)
+        for lose_disks in (False, True):
+            await limit(regions, 0, EAST, lose_disks=lose_disks)
+            assert levels(regions) == NEWEST
+
+    run(story, EAST, auto_admins=3)
+
+
+@pytest.mark.parametrize("kind", REPORTERS)
+def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
+    kind: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def story(regions: LinkedRegions) -> None:
+        cluster = regions.clusters[EAST]
+
+        async def restart_at(level: int) -> None:
+            monkeypatch.setattr(REPORTERS[kind], level)
+            for member in (*cluster.nodes, *cluster.routers):
+                await member.crash()
+            cluster.start()
+
+        monkeypatch.setattr(REPORTERS[kind], 1)
+        await limit(regions, 0, EAST)
+        assert levels(regions) == (0, 0)
+        await limit(regions, -1, EAST)
+        await asyncio.sleep(LONG_ENOUGH)
+        assert levels(regions) == (1, 1)
+        await restart_at(SUPPORTED_LEVEL)
+        await regions.until(lambda: levels(regions) == NEWEST)
+        await regions.until(
+            lambda: all(each.node and each.node.topology.feature_level == SUPPORTED_LEVEL for each in cluster.nodes)
+        )
+        assert "requires feature level" not in caplog.text
+        await restart_at(1)
+        await regions.until(lambda: f"requires feature level {SUPPORTED_LEVEL}, and {kind}" in caplog.text)
+
+    run(story, EAST, auto_admins=3 if kind == "auto-admin" else 1)
+
+
+def test_a_node_that_is_down_holds_the_level() -> None:
+    async def story(regions: LinkedRegions) -> None:
+        await limit(regions, 0, EAST)
+        await limit(regions, -1, EAST)
+        await regions.clusters[EAST].nodes[0].crash()
+        await asyncio.sleep(LONG_ENOUGH)
+        assert levels(regions) == (0, 0)
+        await regions.start()
+        await regions.until(lambda: levels(regions) == NEWEST)
+
+    run(story, EAST)
+
+
+def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> None:
+    async def story(regions: LinkedRegions) -> None:
+        await limit(regions, 0, EAST, WEST)
+        await regions.create(EAST)
+        await regions.replicate()
+        await limit(regions, -1, EAST)
+        await regions.until(lambda: levels(regions) == (SUPPORTED_LEVEL, 0))
+        await regions.clusters[EAST].replicators[0].crash()
+        await asyncio.sleep(LONG_ENOUGH)
+        assert levels(regions) == (SUPPORTED_LEVEL, 0)
+        await limit(regions, -1, WEST)
+        await regions.until(lambda: levels(regions) == levels(regions, WEST) == NEWEST)
+
+    run(story, EAST, WEST)

@@ -1,0 +1,47 @@
+"""A change of one partition costs a node's reports and catalog copy the work for that one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from unittest.mock import patch
+
+from tests.simulation.harness.snapshot_cluster import run
+from trizone.cluster.catalog import convert
+from trizone.cluster.catalog.topology import CatalogUpdate
+from trizone.cluster.wire import common_pb2
+from trizone.storagenode import replica_reports
+from trizone.storagenode.catalog_copy import CatalogEncoder
+
+
+def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
+    async def story(made):
+        await made.start()
+        node = made.cluster.nodes[0].node
+        node.report_soon()
+        before = {each.partition for each in node.reports.report().replicas if each.serving}
+        leader = node.hosted(min(before))
+        leader.perform(leader.replica.elections.step_down(node.clock.boottime()))
+        with patch.object(replica_reports, "replica_state", wraps=replica_reports.replica_state) as looked:
+            after = {each.partition for each in node.reports.report().replicas if each.serving}
+        assert (before - after, looked.call_count) == ({leader.partition_id}, 1)
+        await made.write(12)
+        assert await made.cluster.until(lambda: sum(each.items for each in node.reports.report().replicas) == 12, 1.5)
+
+    with patch.object(replica_reports, "SCAN_ALWAYS_MAX", 0):
+        run(1, story, partitions=6, in_memory=True)
+
+
+def test_the_catalog_copy_encodes_only_what_changed():
+    async def story(made):
+        await made.start()
+        old, encoder = made.cluster.nodes[0].node.topology, CatalogEncoder()
+        encoder.encode(old)
+        first, second, *_ = old.partitions.values()
+        changes = {"partitions": (replace(first, preferred_leader=0),), "removed_partitions": (second.id,)}
+        new = old.with_update(CatalogUpdate(old.cluster_id, old.epoch, old.version, old.version + 1, **changes))
+        with patch.object(convert, "partition_to_wire", wraps=convert.partition_to_wire) as encoded:
+            copy = encoder.encode(new)
+        assert encoded.call_count == 1
+        assert common_pb2.CatalogUpdate.FromString(copy) == convert.update_to_wire(new.full())
+
+    run(1, story, partitions=6, in_memory=True)

@@ -1,0 +1,1 @@
+"""Simulated clusters, their clients, and the invariants that every run checks."""

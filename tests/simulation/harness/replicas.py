@@ -1,0 +1,46 @@
+"""Finds, inspects and damages the replicas of a simulated cluster."""
+
+from __future__ import annotations
+
+from tests.simulation.harness.snapshot_cluster import SnapshotCluster
+from trizone.storagenode.replicas.hosted import HostedReplica
+
+
+def numbers(made: SnapshotCluster, name: str) -> tuple[int, int, int, int]:
+    """Damaged rows, wrong sums and differences found by a node, and replicas that it repaired."""
+    node = made.node(name).node
+    assert node is not None
+    return node.scrub.damaged_rows, node.scrub.wrong_sums, node.scrub.differences, node.repairs.repaired
+
+
+def damage_snapshots(made: SnapshotCluster, name: str) -> None:
+    node = made.node(name)
+    for file in node.disk.list("data/snapshots"):
+        if file.endswith(".data"):
+            node.disk.flip_bit(f"data/snapshots/{file}", 1000)
+
+
+MANY = 400
+"""Writes that fill many segments: each entry is over 2 KB."""
+
+
+def leader(made: SnapshotCluster) -> str:
+    return next(
+        member.name
+        for member in made.cluster.nodes
+        if any(hosted.replica.role == "leader" for hosted in made.hosted(member.name))
+    )
+
+
+def follower(made: SnapshotCluster) -> str:
+    return next(member.name for member in made.cluster.nodes if member.name != leader(made))
+
+
+def installed(made: SnapshotCluster, name: str) -> int:
+    node = made.node(name).node
+    assert node is not None
+    return node.installer.installed
+
+
+def replica(made: SnapshotCluster, name: str) -> HostedReplica:
+    return made.hosted(name)[0]

@@ -1,0 +1,75 @@
+"""The overload scenario with each kind of request, and the broken rules that it must find."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import contextmanager
+from math import inf
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.scenarios.overload import KINDS, run_overload
+from tests.support.simulated.process import Process
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.requests import executor
+from trizone.router.http import fair_queue
+from trizone.storagenode.requests import RouterConnection
+from trizone.storagenode.serving.backlog import Backlog
+
+SCANS, LARGE_PUTS = 0, 1
+
+
+@contextmanager
+def take_slowness_for_silence():
+    """Only a reply is a sign of life, and the router's own stalls count against the node."""
+    with patch.object(RouterConnection, "_show_life", bool), patch.object(executor, "COUNTED_SECONDS_MAX", inf):
+        yield
+
+
+@contextmanager
+def queue_without_bound():
+    """The router starts whatever arrives."""
+    with patch.multiple(fair_queue, FLOW_WEIGHT=inf, HEAVY_POOL=inf, WAITING_BYTES_MAX=1 << 60):
+        yield
+
+
+@contextmanager
+def read_for_nobody():
+    """A node finishes the reads of clients that have gone."""
+    with patch.object(Backlog, "cancel", lambda *_: None):
+        yield
+
+
+@pytest.mark.parametrize(
+    "seed", [SCANS, LARGE_PUTS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 4 * len(KINDS)))]
+)
+def test_successful_work_levels_off(seed):
+    outcome = run_overload(seed)
+    assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.parametrize(
+    ("mutant", "seed", "finding"),
+    [
+        (take_slowness_for_silence, SCANS, "successful requests a second"),
+        (queue_without_bound, LARGE_PUTS, "MB of requests at once"),
+        pytest.param(read_for_nobody, SCANS, "after it", marks=pytest.mark.slow),
+    ],
+)
+def test_a_broken_rule_is_found(mutant, seed, finding):
+    outcome = run_overload(seed, mutate=mutant)
+    assert any(finding in each for each in outcome.violations), outcome.report()
+
+
+def test_work_delays_its_own_process_and_no_other():
+    async def main():
+        loop, seen = asyncio.get_running_loop(), []
+        busy, idle = Process("busy", print), Process("idle", print)
+        busy.call(loop.work, 2.0)
+        for process in (busy, idle):
+            process.call(lambda name=process.name: seen.append((name, loop.time())))
+        await asyncio.sleep(3)
+        return seen
+
+    assert run_virtual(main()) == [("idle", 0.0), ("busy", 2.0)]

@@ -1,0 +1,1 @@
+"""Patches that break one rule each. The simulation must find every one."""

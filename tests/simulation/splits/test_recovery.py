@@ -1,0 +1,272 @@
+"""One split, and one fault at a chosen step of it."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+
+import pytest
+from msgspec.structs import replace
+
+from tests.simulation.checkers.replicas import describe, replicas_of, topology_of
+from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.noticed import logged_errors
+from tests.simulation.harness.snapshot_cluster import TABLE, contents, run
+from trizone.cluster.wire import admin_pb2
+from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.splits.live_copy import LiveCopy
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.row_sums import ALL, sum_of
+
+
+def active(made):
+    topology = topology_of(made.cluster)
+    tables = [each.table for each in topology.tables.values() if each.table.name == TABLE]
+    return topology.partitions_of(tables[0].id) if tables else ()  # no node is up
+
+
+def replicas(made, partition):
+    return replicas_of(made.cluster).get(partition.id, [])
+
+
+def leader(made, partition):
+    return next(hosted for hosted in replicas(made, partition) if hosted.serving)
+
+
+def follower_node(made, partition):
+    return next(node for node in made.cluster.nodes if leader(made, partition) not in node.hosted_all())
+
+
+async def until(made, condition, seconds=30.0):
+    assert await made.cluster.until(condition, seconds, 0.002), describe(made.cluster)
+
+
+async def filled(made):
+    await made.start()
+    await made.write(40)
+    return active(made)[0]
+
+
+async def order(made, partition):
+    request = admin_pb2.SplitRequest(
+        cluster_id=CLUSTER_ID, job=f"split-{partition.id}", table=partition.table, partition=partition.id
+    )
+    await made.cluster.auto_admin.service.splits.request(request.SerializeToString())
+
+
+async def split(made, partition):
+    await order(made, partition)
+    await until(made, lambda: partition.id not in [each.id for each in active(made)])
+
+
+async def finished(made, parent, partitions=2):
+    """The parent is gone, and the children hold each item once, on three equal replicas."""
+    await until(made, lambda: len(active(made)) == partitions and not replicas(made, parent), 60.0)
+    await made.settle()
+    await made.check_items()
+    for child in active(made):
+        first, second, third = replicas(made, child)
+        assert contents(first) == contents(second) == contents(third)
+        assert first.store.row_sum() == second.store.row_sum() == sum_of(third.store.rows(*ALL))
+        keys = [key for key, _ in first.store.scan(b"", b"")]
+        assert all(key in child.keys for key in keys)
+        assert first.partition.applied.items == len(keys) > 0
+    assert sum(leader(made, child).partition.applied.items for child in active(made)) == 40
+    assert not made.cluster.failures
+
+
+def test_writes_go_on_and_the_parents_leader_leads_both_children():
+    async def story(made):
+        parent = await filled(made)
+        before, clock = leader(made, parent), asyncio.get_running_loop()
+        await order(made, parent)
+        until_time = clock.time() + 1.0
+        while (began := clock.time()) < until_time:
+            assert await made.put(40)
+            assert clock.time() - began < 0.3
+        children = [leader(made, child) for child in active(made)]
+        assert [child.replica.epoch for child in children] == [before.replica.epoch + 1] * 2
+        assert {child.node_of(child.replica.replica) for child in children} == {before.node_of(before.replica.replica)}
+        await finished(made, parent)
+        assert not any(member.node.installer.installed for member in made.cluster.nodes)
+
+    run(1, story)
+
+
+@pytest.mark.parametrize("power_lost", [True, False])
+@pytest.mark.parametrize("step", ["copying", "proposed", "children written", "released"])
+def test_all_nodes_crash(step, power_lost):
+    async def story(made):
+        parent = await filled(made)
+        hosted = leader(made, parent)
+        await order(made, parent)
+        reached = {
+            "copying": lambda: hosted.partition.observers,
+            "proposed": lambda: hosted.held is not None,
+            "children written": lambda: hosted.partition.split,
+            "released": lambda: hosted.partition.lineage.released_at,
+        }
+        await until(made, reached[step])
+        if step == "children written":
+            await made.write(8)
+            assert not any(each.children_durable for each in replicas(made, parent))
+        await asyncio.gather(*(node.crash(power_lost=power_lost) for node in made.cluster.nodes))
+        for node in made.cluster.nodes:
+            node.start()
+        await finished(made, parent)
+
+    with logged_errors() as errors:
+        run(2, story)
+    assert errors == []
+
+
+@pytest.mark.parametrize("log_trimmed", [False, True])
+def test_a_node_misses_two_generations(log_trimmed):
+    async def story(made):
+        parent = await filled(made)
+        absent = follower_node(made, parent)
+        await absent.crash()
+        await split(made, parent)
+        await split(made, active(made)[0])
+        await made.write(700 if log_trimmed else 20)
+        await made.rest()
+        absent.start()
+        await finished(made, parent, 3)
+
+    run(3, story)
+
+
+def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkeypatch):
+    async def story(made):
+        parent = await filled(made)
+        late = follower_node(made, parent)
+        late_id = late.node.identity.node
+        await late.crash()
+        await split(made, parent)
+        child, clock = active(made)[0], asyncio.get_running_loop()
+        preferred = {child.id: child.replica_on(late_id).replica}
+        monkeypatch.setattr(HandOvers, "preferred", lambda _, partition: preferred.get(partition, 0))
+        with monkeypatch.context() as slow:
+            slow.setattr(LiveCopy, "advance", lambda _: asyncio.sleep(0.5))
+            late.start()
+            until_time = clock.time() + 25.0
+            await until(made, lambda: any(hosted.replica.lacks_state for hosted in replicas(made, child)))
+            serving = leader(made, child)
+            assert not await made.cluster.until(lambda: not serving.serving, until_time - clock.time(), 0.1)
+        await until(made, lambda: late.node.hosted(child.id).serving)
+
+    run(10, story, in_memory=True, log_keep_seconds=90.0)
+
+
+def test_a_split_waits_for_disk_space_and_names_the_node():
+    async def story(made):
+        parent = await filled(made)
+        tight = follower_node(made, parent)
+        tight.disk.fill(tight.node.settings.disk_reserve_bytes + 100_000)
+        await until(made, lambda: tight.node.space.free < 1 << 39)
+        await order(made, parent)
+        await until(made, lambda: leader(made, parent).split_report)
+        assert leader(made, parent).split_report.obstacle.startswith(f"Node {tight.name} lacks disk space")
+        assert not await made.cluster.until(lambda: any(each.partition.observers for each in replicas(made, parent)), 3)
+        tight.disk.capacity = None
+        await finished(made, parent)
+
+    run(4, story)
+
+
+def test_the_parent_gives_its_space_back_long_before_it_goes():
+    async def story(made):
+        parent = await filled(made)
+        await split(made, parent)
+
+        def snapshot_sizes():
+            return [
+                node.disk.size_of(f"data/snapshots/{name}")
+                for node in made.cluster.nodes
+                for name in node.disk.list("data/snapshots")
+                if name.startswith(f"{parent.id:016x}") and name.endswith(".data")
+            ]
+
+        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
+        await until(made, lambda: len(snapshot_sizes()) == 3 and all(0 < size < 20_000 for size in snapshot_sizes()))
+        assert len(replicas(made, parent)) == 3
+        for hosted in replicas(made, parent):
+            with closing(hosted.store.rows(*ALL)) as rows:
+                assert {key[:1] for key, _ in rows} == {layout.META}
+
+    run(5, story, log_keep_seconds=90.0)
+
+
+def test_a_node_is_replaced_while_its_partition_splits():
+    async def story(made):
+        for member in made.cluster.auto_admins:
+            member._settings = replace(member._settings, replace_after=5.0)
+        parent = await filled(made)
+        following = next(hosted for hosted in replicas(made, parent) if not hosted.serving)
+        await order(made, parent)
+        await until(made, lambda: following.partition.observers)
+        await next(node for node in made.cluster.nodes if following in node.hosted_all()).crash()
+        await finished(made, parent)
+
+    run(6, story, zones=(2, 2, 2))
+
+
+def test_a_sealed_parent_is_rebuilt_when_a_node_is_lost():
+    async def story(made):
+        for member in made.cluster.auto_admins:
+            member._settings = replace(member._settings, replace_after=5.0)
+        parent = await filled(made)
+        await split(made, parent)
+        await until(made, lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)))
+        await next(node for node in made.cluster.nodes if leader(made, parent) in node.hosted_all()).crash()
+        assert len(replicas(made, parent)) == 2
+        await until(made, lambda: sum(bool(hosted.partition.lineage.seal) for hosted in replicas(made, parent)) == 3)
+        await finished(made, parent)
+
+    run(7, story, zones=(2, 2, 2), log_keep_seconds=45.0)
+
+
+def test_children_serve_without_auto_admin():
+    async def story(made):
+        parent = await filled(made)
+        hosted, admin = leader(made, parent), made.cluster.auto_admin
+        await order(made, parent)
+        await until(made, lambda: hosted.partition.observers)
+        await admin.crash()
+        await until(made, lambda: hosted.partition.lineage.released_at)
+        await asyncio.gather(*(node.crash(power_lost=True) for node in made.cluster.nodes))
+        for node in made.cluster.nodes:
+            node.start()
+        for _ in range(10):
+            assert await made.put(40)
+        admin.start()
+        await finished(made, parent)
+
+    run(7, story)
+
+
+def test_children_that_auto_admin_never_listed_go_with_their_table(monkeypatch):
+    monkeypatch.setattr("trizone.autoadmin.splits.service.with_seals", lambda *_: None)
+
+    async def story(made):
+        parent = await filled(made)
+        before = set(replicas_of(made.cluster))
+        await order(made, parent)
+        await until(made, lambda: len(replicas_of(made.cluster)) == len(before) + 2)
+        await made.client.call("DeleteTable", {"TableName": TABLE})
+        await until(made, lambda: set(replicas_of(made.cluster)) == before - {parent.id})
+        assert not made.cluster.failures
+
+    run(8, story)
+
+
+def test_a_lost_row_is_repaired_and_not_passed_on():
+    async def story(made):
+        parent = await filled(made)
+        await made.rest()
+        store = leader(made, parent).store
+        store._put(layout.ITEM + next(store.scan(b"", b""))[0], None)
+        await order(made, parent)
+        await finished(made, parent)
+
+    run(9, story, in_memory=True, expected_errors=("not those that were written",))

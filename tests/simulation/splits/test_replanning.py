@@ -1,0 +1,140 @@
+"""Each operation gives its first answer again after splits, through a router whose catalog never shows them."""
+
+from __future__ import annotations
+
+import asyncio
+
+import orjson
+import pytest
+
+from tests.simulation.checkers.bank import marks_left
+from tests.simulation.checkers.replicas import converged, topology_of
+from tests.simulation.faults.splits import order_split
+from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.shape import Shape
+from tests.simulation.scenarios.scenario import make_table, started
+from tests.simulation.workloads.items import TABLE, row_of, table_definition
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.router.gateway import HttpRequest
+from trizone.router.transactions.coordinator import Coordinator
+
+KEYS = [{"k": {"S": "shelf"}, "s": {"S": place}} for place in "abc"]
+ON = [{"TableName": TABLE, "Key": key} for key in KEYS]
+ADDS = [{**on, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}} for on in ON]
+TRANSACTION = {"TransactItems": [{"Update": add} for add in ADDS]}
+IF_ONE = {**ADDS[2], "ConditionExpression": "n = :one"}
+STATEMENTS = [{"Statement": f"UPDATE items SET n = n + 1 WHERE k = 'shelf' AND s = '{place}'"} for place in "abc"]
+STRONG = {"TableName": TABLE, "ConsistentRead": True}
+SHELF = {**STRONG, "KeyConditionExpression": "k = :k", "ExpressionAttributeValues": {":k": {"S": "shelf"}}}
+
+
+def batch(n):
+    return {"RequestItems": {TABLE: [{"PutRequest": {"Item": {**key, "n": {"N": str(n)}}}} for key in KEYS]}}
+
+
+REFUSED = [("UpdateItem", IF_ONE), ("TransactWriteItems", {"TransactItems": [{"Update": ADDS[0]}, {"Update": IF_ONE}]})]
+ACCEPTED = [
+    ("BatchWriteItem", batch(10)),
+    ("UpdateItem", {**ADDS[2], "ReturnValues": "ALL_NEW"}),
+    ("TransactWriteItems", TRANSACTION),
+    ("TransactWriteItems", {**TRANSACTION, "ClientRequestToken": "token"}),
+    ("ExecuteTransaction", {"TransactStatements": STATEMENTS}),
+    ("BatchExecuteStatement", {"Statements": STATEMENTS}),
+    ("DeleteItem", {**ON[1], "ReturnValues": "ALL_OLD"}),
+]
+READS = [
+    ("Scan", STRONG),
+    ("Scan", {**STRONG, "Segment": row_of("shelf")[0] >> 7, "TotalSegments": 2}),
+    ("Query", {**SHELF, "ScanIndexForward": False, "Limit": 2}),
+    ("ExecuteStatement", {"Statement": "SELECT * FROM items WHERE k = 'shelf'"}),
+    ("BatchGetItem", {"RequestItems": {TABLE: {"Keys": KEYS}}}),
+    ("TransactGetItems", {"TransactItems": [{"Get": on} for on in ON]}),
+    ("DescribeTable", {"TableName": TABLE}),
+]
+
+
+async def send(router, operation, body):
+    """Equal requests are retries of each other."""
+    headers = {b"x-amz-target": b"DynamoDB_20120810." + operation.encode(), b"amz-sdk-invocation-id": b"1"}
+    text = orjson.dumps({**body, "ReturnConsumedCapacity": "TOTAL"})
+    response = await router.request(HttpRequest(b"POST", b"/", headers, text))
+    return response.status, orjson.loads(response.body)
+
+
+async def start(routers):
+    cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(partitions=1))
+    await started(cluster)
+    await make_table(SimulatedClient(cluster, "client"), table_definition())
+    assert await cluster.until(lambda: converged(cluster), 10)
+    return cluster
+
+
+async def split(cluster, name):
+    table, cut = topology_of(cluster).table_named(TABLE).id, row_of(name)
+    await order_split(cluster, name.replace("/", "-"), table, 0, cut)
+    assert await cluster.until(lambda: topology_of(cluster).partition_for(table, cut).low == cut, 10)
+
+
+def freeze_catalogs(cluster):
+    for member in cluster.routers:
+        member.router.catalog._take = lambda _: True
+
+
+async def numbers(router):
+    return [int(item["n"]["N"]) for item in (await send(router, "Scan", STRONG))[1]["Items"]]
+
+
+@pytest.mark.parametrize("frozen", [True, False], ids=["old catalog", "new catalog"])
+def test_every_operation_repeats_its_first_answer(frozen):
+    async def main():
+        requests = REFUSED + ACCEPTED + READS
+        cluster = await start(len(requests))
+        router = cluster.routers[0]
+        first = [await send(router, *each) for each in REFUSED + ACCEPTED]
+        await send(router, "BatchWriteItem", batch(1))  # from here on, each write would succeed and change something
+        first += [await send(router, *each) for each in READS]
+        assert [status for status, _ in first] == [400] * len(REFUSED) + [200] * len(ACCEPTED + READS)
+        if frozen:
+            freeze_catalogs(cluster)
+        await split(cluster, "shelf/b")
+        await split(cluster, "shelf/c")
+        for other, request, answer in zip(cluster.routers, requests, first, strict=True):
+            assert await send(other, *request) == answer, request
+        assert await numbers(router) == [1, 1, 1]
+        await cluster.close()
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize("step", ["_attempt", "_commit", "_finish", "recovery"])
+def test_a_transaction_stays_whole_when_a_participant_splits_before(step, monkeypatch):
+    async def main():
+        cluster = await start(2)
+        router, other = cluster.routers
+        await split(cluster, "shelf/b")
+        await send(router, "TransactWriteItems", {**TRANSACTION, "ClientRequestToken": "creates the ledger"})
+        freeze_catalogs(cluster)
+        method = "_finish" if step == "recovery" else step
+        original, reached, resume = getattr(Coordinator, method), asyncio.Event(), asyncio.Event()
+
+        async def paused(*arguments):
+            reached.set()
+            await resume.wait()
+            return await original(*arguments)
+
+        monkeypatch.setattr(Coordinator, method, paused)
+        answer = asyncio.ensure_future(send(router, "TransactWriteItems", TRANSACTION))
+        await reached.wait()
+        await split(cluster, "shelf/c")
+        assert await numbers(other) == [1, 1, 1]
+        if step == "recovery":
+            assert await cluster.until(lambda: not marks_left(cluster), 10)
+        else:
+            resume.set()
+            assert (await answer)[0] == 200
+        assert await numbers(other) == [2, 2, 2]
+        answer.cancel()
+        await cluster.close()
+
+    run_virtual(main())

@@ -1,0 +1,79 @@
+"""Deletes give disk space back."""
+
+from __future__ import annotations
+
+import asyncio
+
+from tests.simulation.harness.noticed import logged_errors
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.storagenode.snapshots.keeper import COMPACT_SECONDS, RETRY_SECONDS
+
+
+def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monkeypatch):
+    monkeypatch.setattr("trizone.storagenode.snapshots.copier.COMPACT_BYTES", 128 << 10)
+
+    async def story(world):
+        def largest_file():
+            return max(hosted.store.space().file for node in world.cluster.nodes for hosted in node.hosted_all())
+
+        await world.start()
+        await world.write(100, keys=100)
+        await world.settle()
+        full = largest_file()
+        for key in list(world.acknowledged)[5:]:
+            await world.client.call("DeleteItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
+            del world.acknowledged[key]
+        assert await world.cluster.until(lambda: largest_file() < full / 3, 2 * COMPACT_SECONDS, step=0.5)
+        await asyncio.sleep(2 * COMPACT_SECONDS)
+        assert [member.node.snapshots.compacted for member in world.cluster.nodes] == [1, 1, 1]
+        world.check()
+        await world.check_items()
+
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypatch):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await world.settle()
+        copier, (hosted,) = world.node("node-a").node.snapshots, world.hosted("node-a")
+        tries, loop = [], asyncio.get_running_loop()
+
+        async def take(_):
+            tries.append(loop.time())
+            return True
+
+        with monkeypatch.context() as patch:
+            patch.setattr(copier, "take", take)
+            patch.setattr("trizone.storagenode.snapshots.keeper.is_wasteful", lambda store: store is hosted.store)
+            await world.write(1)
+            assert await world.cluster.until(lambda: len(tries) == 3, 5 * RETRY_SECONDS, step=0.5)
+            assert tries[1] - tries[0] >= RETRY_SECONDS
+            assert tries[2] - tries[1] >= 2 * RETRY_SECONDS
+            patch.setattr("trizone.storagenode.snapshots.keeper.outgrown", lambda each, *_: is_due(each))
+
+            def is_due(each):
+                return each is hosted and len(tries) == 3
+
+            assert await world.cluster.until(lambda: len(tries) == 4, RETRY_SECONDS / 3, step=0.5)
+
+    run(1, story, snapshot_log_bytes=64 << 20)
+
+
+def test_a_table_that_is_deleted_during_its_snapshot_logs_no_error():
+    async def story(world):
+        await world.start()
+        await world.write(40)
+        await world.settle()
+        node, (hosted,) = world.node("node-a"), world.hosted("node-a")
+        taking = node.process.start(node.node.snapshots.take(hosted))
+        await asyncio.sleep(0.1)
+        await world.client.call("DeleteTable", {"TableName": TABLE})
+        assert await world.cluster.until(lambda: hosted.dropped, 1)
+        assert not taking.done()
+        await taking
+
+    with logged_errors() as errors:
+        run(1, story, snapshot_log_bytes=64 << 20, snapshot_bytes_per_second=16 << 10)
+    assert errors == []

@@ -1,0 +1,375 @@
+"""Full disks in virtual time. Logs, snapshots, stores and trash all take space on the simulated disk."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+from functools import wraps
+from inspect import signature
+
+import orjson
+import pytest
+
+from tests.simulation.harness.charged_stores import ChargedStores
+from tests.simulation.harness.replicas import follower, leader
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.router.http.messages import HttpRequest
+from trizone.storagenode.metrics import StorageNodeMetrics
+from trizone.storagenode.storage.trash import TRASH_SECONDS
+
+RESERVE = 128 << 10
+SHORT = "short of disk space"
+KEY = [{"AttributeName": "id", "KeyType": "HASH"}]
+ATTRIBUTES = [{"AttributeName": "id", "AttributeType": "S"}]
+
+
+def simulated(tables=(TABLE,), **options):
+    """Run the test on a cluster with 20 items. Afterwards the disks get space, and everything has to recover."""
+
+    def decorate(story):
+        @wraps(story)
+        def test(**arguments):
+            async def whole(made):
+                for member in made.cluster.nodes:
+                    stores = ChargedStores(member.disk, member.clock.wall)
+                    member._stores = lambda stores=stores: stores
+                await made.start(tables)
+                await made.write(20)
+                await made.settle()
+                await story(made, **arguments)
+                await free(made)
+                assert await put(made) == {}
+                await made.settle()
+                made.check()
+                await made.check_items()
+
+            run(1, whole, in_memory=True, disk_reserve_bytes=RESERVE, **options)
+
+        test.__signature__ = signature(story).replace(parameters=list(signature(story).parameters.values())[1:])
+        return test
+
+    return decorate
+
+
+async def call(made, operation, **body):
+    """One request without the retries of an SDK."""
+    headers = {b"x-amz-target": f"DynamoDB_20120810.{operation}".encode(), b"host": b"simulated"}
+    answer = await made.cluster.routers[0].request(HttpRequest(b"POST", b"/", headers, orjson.dumps(body)))
+    return orjson.loads(answer.body)
+
+
+async def put(made, key="probe", table=TABLE):
+    return await call(made, "PutItem", TableName=table, Item={"id": {"S": key}, "text": {"S": "x" * 8000}})
+
+
+async def create(made, name):
+    return await call(
+        made,
+        "CreateTable",
+        TableName=name,
+        KeySchema=KEY,
+        AttributeDefinitions=ATTRIBUTES,
+        BillingMode="PAY_PER_REQUEST",
+    )
+
+
+async def load(made, table, count):
+    for number in range(count):
+        assert await put(made, str(number), table) == {}
+
+
+async def fill(members, seconds=1.0):
+    for member in members:
+        member.disk.fill(0)
+    await asyncio.sleep(seconds)
+
+
+async def free(made):
+    for member in made.cluster.nodes:
+        member.disk.capacity = member.disk.fault = None
+    await made.settle()
+    await resumed(made)
+
+
+async def resumed(made):
+    nodes = made.cluster.nodes
+    assert await made.cluster.until(lambda: not any(each.node.short_of_space for each in nodes), 10)
+    await asyncio.sleep(1)
+
+
+def files(member, folder):
+    return [name for name in member.disk.files() if f"/{folder}/" in name]
+
+
+def trash_metric(member):
+    (family,) = (each for each in StorageNodeMetrics(member.node).collect() if each.name.endswith("_trash_bytes"))
+    return family.samples[0].value
+
+
+def elections(made):
+    return sum(member.node.elections_won for member in made.cluster.nodes)
+
+
+@simulated(partitions=3)
+async def test_all_disks_full_serve_reads_and_deletes_and_refuse_growth(made):
+    before = elections(made)
+    await fill(made.cluster.nodes, 5)
+    index = {"IndexName": "again", "KeySchema": KEY, "Projection": {"ProjectionType": "ALL"}}
+    update = {"AttributeDefinitions": ATTRIBUTES, "GlobalSecondaryIndexUpdates": [{"Create": index}]}
+    for reply in await put(made), await create(made, "new"), await call(made, "UpdateTable", TableName=TABLE, **update):
+        assert reply["__type"].endswith("#ServiceUnavailable")
+        assert SHORT in str(reply)
+    assert await call(made, "DeleteItem", TableName=TABLE, Key={"id": {"S": "key-1"}}) == {}
+    del made.acknowledged["key-1"]
+    await asyncio.sleep(1)
+    for consistent in (True, *[False] * 6):
+        assert (await call(made, "Scan", TableName=TABLE, ConsistentRead=consistent))["Count"] == 19
+    assert elections(made) == before
+    await free(made)
+    assert "TableDescription" in await create(made, "new")
+
+
+@simulated()
+async def test_a_write_acknowledged_just_before_the_disks_fill_up_can_be_read(made):
+    await made.write(2)
+    await fill(made.cluster.nodes)
+    await made.check_items()
+
+
+@pytest.mark.parametrize("auto_admin", ["up", "down"])
+@simulated(partitions=3)
+async def test_partitions_of_one_full_disk_are_led_and_written_elsewhere(made, auto_admin):
+    victim = made.cluster.nodes[0]
+    assert victim.leads
+    if auto_admin == "down":
+        await made.cluster.auto_admin.crash()
+    await fill([victim], 0)
+    await load(made, TABLE, 10)
+    assert await made.cluster.until(lambda: not victim.leads, 2)
+    assert not await made.cluster.until(lambda: victim.leads, 20, step=0.1), "no leader returns to the full disk"
+    await load(made, TABLE, 40)
+    assert victim.node.flusher.full
+    await asyncio.sleep(1)
+    for _ in range(6):
+        assert (await call(made, "Scan", TableName=TABLE, Select="COUNT"))["Count"] == 60, "no stale replica answers"
+    made.cluster.start()
+
+
+@simulated()
+async def test_a_quota_moves_leaders_although_the_disk_shows_free_space(made):
+    victim = made.node(leader(made))
+    victim.disk.fault = lambda operation, _: OSError(errno.EDQUOT, "quota") if operation == "allocate" else None
+    assert await put(made) == {}
+    await made.check_items()
+    assert not victim.leads
+
+
+@simulated()
+async def test_a_leader_with_room_refuses_writes_when_both_followers_are_full(made):
+    await fill([member for member in made.cluster.nodes if not member.leads])
+    assert SHORT in str(await put(made))
+
+
+@simulated()
+async def test_the_first_transaction_succeeds_with_one_full_disk(made):
+    await fill(made.cluster.nodes[:1], 2)
+    assert "node-a" in str(await create(made, "new"))
+    writes = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": key}}}} for key in "ab"]
+    assert await call(made, "TransactWriteItems", TransactItems=writes, ClientRequestToken="once") == {}
+
+
+@simulated()
+async def test_the_first_transaction_succeeds_with_one_disk_short_and_a_zone_down(made):
+    short, _, down = made.cluster.nodes
+    short.disk.fill(RESERVE - 1)
+    await down.crash()
+    await asyncio.sleep(10)
+    assert "node-a" in str(await create(made, "new"))
+    writes = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": key}}}} for key in "ab"]
+    assert await call(made, "TransactWriteItems", TransactItems=writes, ClientRequestToken="once") == {}
+    down.start()
+
+
+@simulated(zones=(2, 1, 1), partitions=2)
+async def test_new_tables_avoid_a_full_node(made):
+    victim = made.node("node-a2")
+    await fill([victim])
+    await create(made, "new")
+    assert await put(made, table="new") == {}
+    assert (len(made.hosted("node-a")), len(victim.hosted_all())) == (3, 1)
+
+
+@simulated()
+async def test_a_table_placed_before_the_full_disks_were_reported_waits_quietly(made, caplog):
+    await fill(made.cluster.nodes, 0)
+    await create(made, "new")
+    assert (await call(made, "DescribeTable", TableName="new"))["Table"]["TableStatus"] == "CREATING"
+    logging.getLogger().addHandler(caplog.handler)
+    with caplog.at_level(logging.INFO):
+        await asyncio.sleep(5)
+    assert not caplog.records
+    await made.check_items()
+    await free(made)
+    assert await put(made, table="new") == {}
+
+
+@simulated(partitions=3)
+async def test_a_replica_that_never_found_space_is_withdrawn_with_its_table(made):
+    victim = made.cluster.nodes[0]
+    before = victim.disk.list("data/partitions")
+    await fill([victim], 0)
+    await create(made, "new")
+    await load(made, "new", 6)
+    assert "TableDescription" in await call(made, "DeleteTable", TableName="new")
+    assert await made.cluster.until(lambda: len(victim.node.topology.partitions) == 3, 5)
+    assert victim.disk.list("data/partitions") == before
+
+
+@simulated((TABLE, "large"))
+async def test_deleting_the_table_that_filled_the_disks_lets_writes_resume(made):
+    for member in made.cluster.nodes:
+        member.disk.fill(1 << 20)
+    for number in range(200):
+        if reply := await put(made, str(number), "large"):
+            break
+        await asyncio.sleep(0.05)
+    assert SHORT in str(reply)
+    await fill(made.cluster.nodes, 0)
+    await call(made, "DeleteTable", TableName="large")
+    await resumed(made)
+    assert await put(made) == {}
+
+
+@simulated((TABLE, "large"), snapshot_log_bytes=1 << 30)
+async def test_delete_table_frees_a_node_whose_log_is_full_too(made):
+    await load(made, "large", 90)
+    victim = made.cluster.nodes[2]
+    await fill([victim])
+    await load(made, "large", 20)
+    assert victim.node.flusher.full
+    await call(made, "DeleteTable", TableName="large")
+    assert await made.cluster.until(lambda: not victim.node.short_of_space, 5)
+
+
+@simulated((TABLE, "older", "newer"))
+async def test_the_trash_is_emptied_by_need_and_by_age(made):
+    member = made.cluster.nodes[0]
+    kept = []
+    for table in ("older", "newer"):
+        await load(made, table, 30)
+        await made.settle()
+        await call(made, "DeleteTable", TableName=table)
+        await asyncio.sleep(2)
+        kept += set(files(member, "trash")) - set(kept)
+    assert trash_metric(member) == sum(map(member.disk.size_of, kept)) > 60 * 8000
+    await fill([member], 3)
+    assert files(member, "trash") == kept[1:]
+    assert not member.node.short_of_space
+    member.clock.skew += TRASH_SECONDS - 60
+    await asyncio.sleep(2)
+    assert trash_metric(member) == member.disk.size_of(kept[1])
+    member.clock.skew += 60
+    await asyncio.sleep(2)
+    assert (files(member, "trash"), trash_metric(member), member.lives) == ([], 0, 1)
+    member.clock.skew -= TRASH_SECONDS
+
+
+@simulated((TABLE, "gone"))
+async def test_a_start_finishes_an_interrupted_drop(made):
+    member = made.cluster.nodes[0]
+    registry = member.node.registry
+    registry._remove_files = lambda *_: made.cluster.start_work(member.crash())
+    await call(made, "DeleteTable", TableName="gone")
+    assert await made.cluster.until(lambda: member.down, 2)
+    assert len(files(member, "partitions")) == 2
+    member.start()
+    await made.settle()
+    assert (len(files(member, "partitions")), len(files(member, "trash"))) == (1, 1)
+
+
+@pytest.mark.parametrize("stop", ["clean", "killed"])
+@simulated()
+async def test_nodes_start_and_serve_reads_on_full_disks(made, stop):
+    nodes = made.cluster.nodes
+    await fill(nodes)
+    for member in nodes:
+        if stop == "clean":
+            member.stop_cleanly()
+        else:
+            await member.crash()
+    assert await made.cluster.until(lambda: all(member.down for member in nodes), 5)
+    await fill(nodes, 0)
+    made.cluster.start()
+    assert await made.cluster.until(lambda: any(member.leads for member in nodes), 5)
+    await made.check_items()
+
+
+@simulated()
+async def test_a_start_without_space_to_restore_a_snapshot_keeps_it(made):
+    await made.write(100)
+    await made.rest()
+    nodes = made.cluster.nodes
+    for member in nodes:
+        await member.crash(power_lost=True)
+        member.disk.remove_tree("data/partitions")
+    snapshots = [files(member, "snapshots") for member in nodes]
+    assert all(snapshots)
+    await fill(nodes, 0)
+    made.cluster.start()
+    await asyncio.sleep(5)
+    assert [files(member, "snapshots") for member in nodes] == snapshots
+
+
+@pytest.mark.parametrize("writes", [0, 100], ids=["from the log", "from a snapshot"])
+@simulated()
+async def test_a_repair_waits_for_space(made, writes):
+    await made.write(writes)
+    await made.rest()
+    victim = made.node(follower(made))
+    await fill([victim])
+    snapshots = files(victim, "snapshots")
+    victim.process.call(lambda: victim.node.repairs.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True))
+    await asyncio.sleep(2)
+    assert (victim.node.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
+    victim.disk.capacity = None
+    assert await made.cluster.until(lambda: victim.node.repairs.repaired == 1, 30)
+
+
+@pytest.mark.parametrize("folder", ["partitions", "snapshots"])
+@simulated(zones=(2, 1, 1))
+async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made, folder):
+    await made.write(100)
+    await made.rest()
+    await made.rest()
+    lost, spare = made.node("node-a"), made.node("node-a2")
+    await lost.crash()
+    lost.lose_disk()
+    stores = ChargedStores(lost.disk, lost.clock.wall)
+    lost._stores = lambda: stores
+    for member in (lost, spare):
+        member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}/" in path else None
+    lost.start()
+    assert await made.cluster.until(lambda: lost.disk.capacity or spare.disk.capacity, 20)
+    await asyncio.sleep(3)
+    assert await put(made) == {}
+    assert not files(lost, "snapshots") + files(spare, "snapshots")
+
+
+@simulated(log_bytes_max=512 << 10)
+async def test_a_log_over_its_bound_is_named_in_the_error(made):
+    async with made.node(leader(made)).node.snapshots.bulk:
+        replies = [await put(made) for _ in range(60)]
+    assert "larger than log_bytes_max" in str(replies[-1])
+
+
+@pytest.mark.slow
+@simulated(partitions=900, log_segment_bytes=4 << 20, log_bytes_max=1 << 30)
+async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made):
+    victim, *others = made.cluster.nodes
+    await fill([victim], 0)
+
+    def led_elsewhere():
+        return sum(hosted.serving for member in others for hosted in member.hosted_all())
+
+    assert await made.cluster.until(lambda: led_elsewhere() == 900, 3, step=0.1)

@@ -1,0 +1,1 @@
+"""Catalogs, partitions and requests to test with."""

@@ -1,0 +1,1 @@
+"""Disks, machines, processes and an event loop on virtual time."""

@@ -1,0 +1,62 @@
+"""What regions tell each other of their tables: all of it once, then a hash, and all again to whoever has forgotten."""
+
+from __future__ import annotations
+
+from tests.support.samples.partition import TABLE
+from tests.support.samples.regional import EAST, WEST
+from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.regions import made_global
+from trizone.dynamo.table import Table
+from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
+
+
+def ask(
+    east: ExchangeCache, west: ExchangeCache, mine: AdvertisedTables, theirs: AdvertisedTables
+) -> tuple[regions_pb2.ExchangeRequest, object, object]:
+    """One exchange; the request, and what each of them knows of the other then."""
+    request = east.request(EAST, WEST, mine)
+    heard = west.asked(request)
+    reply = west.reply(request, theirs) if heard is not None else west.reply(request, theirs, not_known=True)
+    return request, heard, east.answered(WEST, mine, reply)
+
+
+def named(table: Table) -> dict[str, Table]:
+    return {table.name: table}
+
+
+def test_tables_are_told_once() -> None:
+    here, there = made_global(TABLE, EAST, 1), made_global(TABLE, WEST, 2)
+    east, west, mine, theirs = ExchangeCache(), ExchangeCache(), AdvertisedTables([here]), AdvertisedTables([there])
+    request, heard, answered = ask(east, west, mine, theirs)
+    assert (list(request.tables), heard, answered) == (mine.states, named(here), named(there))
+    request, heard, answered = ask(east, west, mine, theirs)
+    assert (list(request.tables), heard, answered) == ([], named(here), named(there))
+
+
+def test_what_changed_is_told() -> None:
+    here, there = made_global(TABLE, EAST, 1), made_global(TABLE, WEST, 2)
+    east, west = ExchangeCache(), ExchangeCache()
+    ask(east, west, AdvertisedTables([here]), AdvertisedTables([there]))
+    changed = made_global(TABLE, EAST, 7)
+    _, heard, answered = ask(east, west, AdvertisedTables([changed]), AdvertisedTables([]))
+    assert (heard, answered) == (named(changed), {})
+
+
+def test_whoever_has_forgotten_is_told_again() -> None:
+    here, there = made_global(TABLE, EAST, 1), made_global(TABLE, WEST, 2)
+    east, mine, theirs = ExchangeCache(), AdvertisedTables([here]), AdvertisedTables([there])
+    ask(east, ExchangeCache(), mine, theirs)
+    restarted = ExchangeCache()
+    _, heard, answered = ask(east, restarted, mine, theirs)
+    assert (heard, answered) == (None, named(there))
+    _, heard, answered = ask(east, restarted, mine, theirs)
+    assert (heard, answered) == (named(here), named(there))
+
+
+def test_what_could_not_be_taken_over_is_told_again() -> None:
+    here = made_global(TABLE, EAST, 1)
+    east, west, mine = ExchangeCache(), ExchangeCache(), AdvertisedTables([here])
+    request = east.request(EAST, WEST, mine)
+    west.asked(request)
+    east.answered(WEST, mine, west.reply(request, AdvertisedTables([]), error="auto-admin does not answer"))
+    assert list(east.request(EAST, WEST, mine).tables) == mine.states

@@ -1,0 +1,50 @@
+"""Exports and imports need permission for the table and for every object under the prefix."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.samples.access import ORDERS, account, allow, deny, may, policy
+from trizone.router.access.policy_lint import policy_warnings
+
+S3 = "arn:aws:s3:::data/"
+SOURCE = {"S3Bucket": "data", "S3KeyPrefix": "ada/"}
+IMPORT = {"S3BucketSource": SOURCE, "TableCreationParameters": {"TableName": "Orders"}}
+BULK = {"TableName": "Orders", "InputS3Configuration": SOURCE, "OutputS3Configuration": SOURCE}
+
+
+@pytest.mark.parametrize(
+    ("operation", "body", "on_objects"),
+    [
+        ("ExportTableToPointInTime", {"TableArn": ORDERS, "S3Bucket": "data", "S3Prefix": "/ada"}, ["PutObject"]),
+        ("ImportTable", IMPORT, ["GetObject"]),
+        ("StartBulkPutItems", BULK, ["GetObject", "PutObject"]),
+        ("DescribeExport", {"ExportArn": f"{ORDERS}/export/1"}, []),
+        ("DescribeImport", {"ImportArn": f"{ORDERS}/import/1"}, []),
+        ("CancelBulkOperation", {"BulkOperationArn": f"{ORDERS}/bulk-operation/1"}, []),
+    ],
+)
+def test_each_permission_is_needed(operation, body, on_objects):
+    needed = [allow(f"dynamodb:{operation}", ORDERS + "*"), *(allow(f"s3:{each}", S3 + "ada/*") for each in on_objects)]
+    assert may(account(*needed), operation, body)
+    assert policy_warnings(policy(*needed), "000000000000", ["us-east-1"]) == []
+    for missing in needed:
+        others = [each for each in needed if each is not missing]
+        assert not may(account(allow("dynamodb:Scan"), *others), operation, body)
+
+
+@pytest.mark.parametrize(
+    ("statements", "allowed"),
+    [
+        ([allow("s3:*", S3 + "${aws:username}/*")], True),
+        ([allow("s3:*", S3 + "ada/public/*")], False),
+        ([allow("s3:*", S3 + "ada/?")], False),
+        ([allow("s3:*"), deny("s3:*", S3 + "ada/secret.csv")], False),
+        ([allow("s3:*"), deny("s3:*", S3 + "*.key")], False),
+        ([allow("s3:*"), deny("s3:*", S3 + "bob/*")], True),
+        ([{"Effect": "Allow", "Action": "s3:*", "NotResource": S3 + "ada/secret/*"}], False),
+        ([allow("s3:*"), {"Effect": "Deny", "Action": "s3:*", "NotResource": S3 + "ada/*"}], True),
+    ],
+)
+def test_the_whole_prefix_must_be_allowed(statements, allowed):
+    assert may(account(allow(), *statements), "ImportTable", IMPORT) is allowed

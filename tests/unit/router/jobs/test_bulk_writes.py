@@ -1,0 +1,59 @@
+"""What the bulk writer does with each result of a partition."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from tests.support.fakes.router_plans import INDEXED, PlanCatalog
+from trizone.cluster.requests.call import StalePlanError
+from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import REPLY_TRIMMED, ApiError, internal, item_collection_too_large, transaction_conflict
+from trizone.router.jobs.bulk_writes import put_of, write_all
+from trizone.router.jobs.run import JobContext
+
+KEY = {"pk": {"S": "a"}, "sk": {"S": "b"}}
+OLDER = replace(INDEXED, schema_version=INDEXED.schema_version - 1)
+
+
+async def write(error=None, table=INDEXED, item=KEY):
+    """The operation ids that were sent, and the types of the rejections. The first call meets `error`."""
+    sent, catalog = [], PlanCatalog()
+
+    async def call_all(calls):
+        reply = storage_pb2.Reply()
+        if error and not sent:
+            reply.transact.results.add(failure=storage_pb2.Failure(type=error.type, message=error.message))
+        sent.extend(call.operation_id for call in calls)
+        return [reply] * len(calls)
+
+    executor = SimpleNamespace(topology=catalog.topology, call_all=call_all)
+    rejected = await write_all(JobContext(catalog, executor, None, None, SeededRandom(1)), table, [put_of(table, item)])
+    return sent, [each.type for each in rejected.values()]
+
+
+@pytest.mark.parametrize(
+    ("error", "ids", "rejected"),
+    [(transaction_conflict(), 2, False), (internal(REPLY_TRIMMED), 1, False), (item_collection_too_large(), 1, True)],
+)
+async def test_a_failure_is_retried_ignored_or_reported(error, ids, rejected):
+    sent, types = await write(error)
+    assert (len(set(sent)), types) == (ids, [error.type] * rejected)
+
+
+async def test_a_server_error_is_no_bad_row():
+    with pytest.raises(ApiError, match="InternalServerError"):
+        await write(internal())
+
+
+async def test_items_are_checked_against_an_index_that_was_added_meanwhile():
+    before = replace(OLDER, global_indexes=())
+    assert await write(table=before, item=KEY | {"g": {"S": "no number"}}) == ([], ["ValidationException"])
+
+
+async def test_a_replaced_worker_cannot_write_to_the_opened_table():
+    with pytest.raises(StalePlanError):
+        await write(table=replace(OLDER, loading="import"))

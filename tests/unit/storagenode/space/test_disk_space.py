@@ -1,0 +1,93 @@
+"""The ballast, the trash, and a start on a full disk."""
+
+from __future__ import annotations
+
+import errno
+from random import Random
+
+import pytest
+
+from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.runtime.ballast import Ballast
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.starting import when_there_is_room
+from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.memory_store import MemoryStores
+from trizone.storagenode.storage.single_pages import RoomAhead
+from trizone.storagenode.storage.trash import Trash
+
+BLOCK = 4096
+
+
+def test_the_ballast_takes_back_what_its_borrower_left():
+    disk = SimulatedDisk(capacity=64 * BLOCK)
+    ballast = Ballast(disk, ".", 64 * BLOCK)
+    ballast.fill()
+    with ballast.borrow(keep=16 * BLOCK):
+        assert disk.free(".") == 48 * BLOCK
+        disk.open("other", create=True).allocate(3 * BLOCK)
+    assert (ballast.held, disk.free(".")) == (61 * BLOCK, 0)
+
+
+def test_the_trash_deletes_the_oldest_stores_and_nothing_foreign(tmp_path):
+    for name in ("a.100", "b.99", "c.101", "notes"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "data.mdb").write_bytes(bytes(1000))
+    (tmp_path / "file.1").touch()
+    trash = Trash(LocalDisk(), str(tmp_path), lambda: 200)
+    trash.empty(needed=1000)
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["a.100", "c.101", "file.1", "notes"]
+    assert trash.size == 2000
+    (tmp_path / "a.100").rename(tmp_path / "rescued")
+    trash.empty()
+    assert trash.size == 1000
+
+
+def test_attempts_to_start_on_a_full_disk_do_not_count_as_crashes():
+    disk, stops = SimulatedDisk(), []
+    disk.make_directory("data")
+    stop_files.mark_running(disk, "data")
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", auto_admins=())
+
+    def start():
+        stops.append(stop_files.last_stop(disk, "data"))
+        stop_files.count_start(disk, "data", stops[-1])
+        if len(stops) < 8:
+            raise OSError(errno.ENOSPC, "full")
+
+    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    run_virtual(when_there_is_room(start, lambda: None, SimulatedExecutor(Random(1)), space, disk, "data"))
+    assert stops == [stop_files.LastStop.PROCESS_CRASHED] * 8
+
+
+def test_a_store_writes_nothing_ahead_on_a_nearly_full_disk(tmp_path, monkeypatch):
+    path = tmp_path / "data.mdb"
+    path.write_bytes(bytes(2 << 20))
+    monkeypatch.setattr(LocalDisk, "free", lambda *_: 16 << 20)
+    RoomAhead(str(path)).keep(2 << 20)
+    assert path.stat().st_size == 2 << 20
+
+
+@pytest.mark.parametrize(
+    ("capacity", "segment_bytes", "log_is_short", "ample"),
+    [
+        (2 << 30, 64 << 20, False, True),
+        (1 << 30, 64 << 20, False, False),
+        (2 << 30, 4 << 20, False, False),
+        (2 << 30, 64 << 20, True, False),
+    ],
+)
+async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_largest_ballast(
+    capacity, segment_bytes, log_is_short, ample
+):
+    disk = SimulatedDisk(capacity=capacity)
+    disk.make_directory("data")
+    settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", log_segment_bytes=segment_bytes)
+    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space.ballast.fill()
+    space.measure(log_is_short=log_is_short)
+    assert space.is_ample() == ample

@@ -1,0 +1,228 @@
+"""Puts and updates that came together share an entry, and each stays a request of its own."""
+
+from __future__ import annotations
+
+import struct
+from random import Random
+
+import pytest
+
+from tests.support.samples.partition import INDEXED, Leader, item, key, leader_with_an_item, put, update
+from tests.support.samples.transactions import add, batch, prepare, transact
+from trizone.cluster.requests.older_writes import older_message
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.codec import CorruptItem, encode
+from trizone.dynamo.item import item_size
+from trizone.dynamo.values import Item
+from trizone.replication.messages import NORMAL, Entry
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat, Separately
+from trizone.storagenode.state.writes.deduplication import reply_from
+from trizone.storagenode.storage.store import WriteBatch
+
+
+def together(*requests: storage_pb2.Request) -> storage_pb2.Request:
+    """These requests as one: puts first, then updates."""
+    puts = [request.put for request in requests if request.HasField("put")]
+    updates = [request.update for request in requests if request.HasField("update")]
+    writes = storage_pb2.Writes(
+        operation_ids=[request.operation_id for request in requests],
+        keys=[write.key for write in puts + updates],
+        items=[put.item for put in puts],
+        sizes=[put.size for put in puts],
+        actions=[storage_pb2.Action(update=update) for update in updates],
+    )
+    return storage_pb2.Request(writes=writes)
+
+
+def count(name: str, operation_id: int, by: int = 1) -> storage_pb2.Request:
+    """Add to an item's n."""
+    return update(name, 1, "ADD n :by", {":by": {"N": str(by)}}, operation_id=operation_id)
+
+
+def reply_in(decision: object) -> storage_pb2.WriteReply:
+    """To a single write that goes ahead."""
+    assert isinstance(decision, Propose)
+    assert isinstance(decision.reply, storage_pb2.WriteReply)
+    return decision.reply
+
+
+@pytest.fixture
+def leader() -> Leader:
+    """A partition that holds the item a 1."""
+    return leader_with_an_item()
+
+
+def test_puts_that_came_together_are_one_entry(leader: Leader) -> None:
+    before = leader.position
+    new = item("a", 1, longer={"S": "than before"}), item("b", 1)
+    decision = leader.decide(together(*(put(each, operation_id=id_) for id_, each in enumerate(new, 11))))
+    assert isinstance(decision, Propose)
+    assert list(decision.reply.old_sizes) == [item_size(item("a", 1, n={"N": "1"})), 0]
+    assert leader.position == before + 1
+    leader.apply()
+    assert [leader.get("a", 1), leader.get("b", 1)] == list(new)
+    assert leader.partition.statistics().items == 2
+    assert leader.partition.statistics().size == sum(map(item_size, new))
+
+
+@pytest.mark.parametrize("applied", [False, True])
+def test_each_of_them_is_answered_as_before_when_it_comes_again(leader: Leader, applied: bool) -> None:
+    requests = [put(item("b", 1), operation_id=11), count("a", 12), count("c", 13)]
+    leader.decide(together(*requests))
+    if applied:
+        leader.apply()
+    size = item_size(item("a", 1, n={"N": "1"}))
+    sizes = (0, item_size(item("b", 1))), (size, size), (0, size)
+    for request, (old_size, new_size) in zip(requests, sizes, strict=True):
+        again = leader.decide(request)
+        if applied:
+            assert isinstance(again, Repeat)
+            assert again.position == leader.position
+            reply = reply_from(commands.decode(leader.log[-1].payload), request.operation_id)
+        else:
+            assert isinstance(again, Answer)
+            assert again.after == leader.position
+            assert isinstance(again.reply, storage_pb2.WriteReply)
+            reply = again.reply
+        assert reply == storage_pb2.WriteReply(old_size=old_size, new_size=new_size)
+
+
+def known_before(leader: Leader) -> list[storage_pb2.Request]:
+    leader.put(item("b", 1), operation_id=11)
+    leader.apply()
+    return [put(item("b", 1), operation_id=11), put(item("c", 1), operation_id=12)]
+
+
+def under_way(leader: Leader) -> list[storage_pb2.Request]:
+    leader.put(item("b", 1), operation_id=11)
+    return [put(item("c", 1), operation_id=12), put(item("b", 1), operation_id=11)]
+
+
+def refused_before(leader: Leader) -> list[storage_pb2.Request]:
+    leader.decide(batch(delete=(("z", 1),), operation_id=11))
+    return [put(item("b", 1), operation_id=11), put(item("c", 1), operation_id=12)]
+
+
+def of_one_item(_: Leader) -> list[storage_pb2.Request]:
+    return [put(item("b", 1), operation_id=11), put(item("b", 1, n={"N": "2"}), operation_id=12)]
+
+
+def put_and_updated(_: Leader) -> list[storage_pb2.Request]:
+    return [put(item("b", 1), operation_id=11), count("b", 12)]
+
+
+def too_much_for_one_entry(leader: Leader) -> list[storage_pb2.Request]:
+    for name in "bd":
+        leader.put(item(name, 1, large={"S": "x" * (GROUP_BYTES_MAX // 2)}))
+    return [count("c", 11), count("b", 12), count("d", 13)]
+
+
+def grown_too_much_for_one_entry(leader: Leader) -> list[storage_pb2.Request]:
+    leader.put(item("b", 1, wide={"S": "x" * (GROUP_BYTES_MAX // 2)}))
+    return [count("d", 11), update("b", 1, "SET twin = wide", operation_id=12)]
+
+
+@pytest.mark.parametrize(
+    "sample",
+    [
+        known_before,
+        under_way,
+        refused_before,
+        of_one_item,
+        put_and_updated,
+        too_much_for_one_entry,
+        grown_too_much_for_one_entry,
+    ],
+)
+def test_retries_repeated_keys_and_large_updates_are_decided_separately(leader: Leader, sample: object) -> None:
+    assert callable(sample)
+    requests = sample(leader)
+    before = leader.position
+    assert leader.decide(together(*requests)) == Separately()
+    assert leader.position == before
+    assert leader.partition.items.current(key("c", 1))[0].stored is None
+
+
+def test_each_write_has_its_own_outcome_that_survives_a_restart(leader: Leader) -> None:
+    leader.decide(prepare(add("a", 1, 1), operation_id=9, attempt="x"))
+    leader.put(item("b", 1, n={"S": "no number"}))
+    requests = [count("a", 11), count("b", 12), count("c", 13), update("d", 1, "REMOVE n", operation_id=14)]
+    results = leader.decide(together(*requests)).reply.results
+    assert [each.failure.type for each in results] == ["TransactionConflictException", "ValidationException", "", ""]
+    leader.apply()
+    assert [leader.get(name, 1) for name in "cd"] == [item("c", 1, n={"N": "1"}), None]
+    restarted, command = Leader(leader.store), commands.decode(leader.log[-1].payload)
+    for request, result in zip(requests, results, strict=True):
+        assert restarted.decide(request) == Repeat(leader.position)
+        assert reply_from(command, request.operation_id) == getattr(result, result.WhichOneof("result"))
+
+
+def test_writes_that_needed_no_entry_change_nothing_when_they_come_again(leader: Leader) -> None:
+    requests = [update(name, 1, "REMOVE n", operation_id=id_) for id_, name in enumerate("bc", 11)]
+    assert isinstance(leader.decide(together(*requests)), Answer)
+    leader.put(item("c", 1, n={"N": "1"}))
+    assert leader.decide(requests[1]) == Answer(storage_pb2.WriteReply(), 0)
+
+
+def test_writes_to_an_indexed_table_get_the_replies_of_single_writes() -> None:
+    requests = [put(item("a", number, a={"S": "x"}), operation_id=number) for number in (1, 2)]
+    results, single = Leader(table=INDEXED).decide(together(*requests)).reply.results, Leader(table=INDEXED)
+    assert [each.write for each in results] == [reply_in(single.decide(request)) for request in requests]
+
+
+def test_an_older_message_is_logged_as_an_entry_that_older_followers_read(leader: Leader) -> None:
+    older = older_message(transact(add("a", 1, 1), operation_id=0, token="t").writes)
+    requests = batch(item("b", 1), operation_id=8), storage_pb2.Request(operation_id=9, transact=older)
+    assert [tuple(leader.decide(request).payload[:2]) for request in requests] == [(1, 13)] * 2
+    leader.apply()
+    replay = leader.decide(transact(add("a", 1, 1), operation_id=10, token="t"))
+    assert replay.reply.earlier == storage_pb2.TransactReply.SAME
+
+
+def test_a_group_entry_of_the_first_release_is_applied_and_answers_retries(leader: Leader) -> None:
+    request, position = put(item("b", 1), operation_id=11), leader.position + 1
+    row, size = request.put.key, request.put.size
+    stored = encode(row, request.put.item, (0, 0, size, 1, position))
+    payload = struct.pack("<BBQIHI", 1, 3, 11, 0, len(row), len(stored)) + row + stored
+    leader.partition.apply([Entry(1, position, payload, NORMAL)])
+    assert leader.get("b", 1) == item("b", 1)
+    assert leader.decide(request) == Repeat(position)
+    assert reply_from(commands.decode(payload), 11) == storage_pb2.WriteReply(new_size=size)
+
+
+def test_a_damaged_row_leaves_nothing_in_flight(leader: Leader) -> None:
+    damaged = leader.store.get(key("a", 1))
+    assert damaged is not None
+    leader.store.write(WriteBatch(leader.store.applied(), {key("a", 1): damaged[:-1] + b"?"}))
+    with pytest.raises(CorruptItem):
+        leader.decide(together(put(item("b", 1), operation_id=11), put(item("a", 1), operation_id=12)))
+    assert leader.partition.items.current(key("b", 1))[0].stored is None
+    assert isinstance(leader.decide(put(item("b", 1), operation_id=11)), Propose)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_what_is_decided_together_ends_as_if_decided_one_by_one(seed: int) -> None:
+    random = Random(seed)
+    grouped, single = Leader(), Leader()
+    operation_id = 0
+    for _ in range(30):
+        names = random.sample("abcdefgh", random.randint(1, 6))
+        puts = random.randint(0, len(names))
+        new: list[Item] = [item(name, 1, text={"S": "x" * random.randrange(50)}) for name in names[:puts]]
+        requests = [put(each, operation_id=operation_id + number) for number, each in enumerate(new, 1)]
+        requests += [count(name, operation_id + at, random.randrange(200)) for at, name in enumerate(names, 1)][puts:]
+        operation_id += len(names)
+        decision = grouped.decide(together(*requests))
+        assert isinstance(decision, Propose)
+        replies = [reply_in(single.decide(request)) for request in requests]
+        assert [reply.old_size for reply in replies] == list(decision.reply.old_sizes)
+        assert [reply.new_size for reply in replies] == list(decision.reply.new_sizes)
+        if random.random() < 0.5:
+            for leader in (grouped, single):
+                leader.apply()
+    for leader in (grouped, single):
+        leader.apply()
+    assert grouped.partition.statistics() == single.partition.statistics()
+    assert [grouped.get(name, 1) for name in "abcdefgh"] == [single.get(name, 1) for name in "abcdefgh"]
