@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.dynamo.table import KeySchema, Table
@@ -80,7 +81,7 @@ def main() -> None:
             return guard.authenticate(request, "10.0.0.1", False)
 
         def judge(guard: Guard = guard, caller: Any = caller) -> None:
-            guard.authorize(caller, "PutItem", document)
+            guard.authorize(caller, OPERATIONS["PutItem"], document)
 
         print(f"{name:36} verify {microseconds(verify, seconds):5.1f} µs  judge {microseconds(judge, seconds):5.1f} µs")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -23,14 +23,15 @@ class RequestContext(msgspec.Struct, kw_only=True):
     """One request, and the parts of the router that carry it out.
 
     `account` is the access key or "", `invocation_id` the SDK's `amz-sdk-invocation-id` or "", `body_crc` the CRC-32 of
-    the body (0 without an invocation id, for only operation ids need it), `host` the Host header.
+    the body (0 without an invocation id, for only operation ids need it), `host` the Host header. `invoke`
+    runs another operation for the same `caller`: see `Gateway.invoke`.
     """
 
-    request_id: str
-    operation: str
-    account: str
-    invocation_id: str
-    body_crc: int
+    request_id: str = ""
+    operation: str = ""
+    account: str = ""
+    invocation_id: str = ""
+    body_crc: int = 0
     catalog: RouterCatalog
     executor: Executor
     clock: Clock
@@ -41,6 +42,8 @@ class RequestContext(msgspec.Struct, kw_only=True):
     host: str = ""
     settings: RouterSettings | None = None
     storage: ObjectStorage | None = None
+    caller: Any = None
+    invoke: Any = None
     _once: bytes = b""
 
     def operation_id(self, index: int = 0) -> int:

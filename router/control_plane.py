@@ -2,37 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Any
+
+from msgspec.structs import replace
 
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.dynamo.throttling import control_plane_throttled
+from trizone.router.api import Api, Planner
 from trizone.router.context import RequestContext
-from trizone.router.gateway import Operation
 from trizone.router.http.limits import Limits
 from trizone.router.plan import Plan
 
-DATA_PLANE: Final = frozenset(
-    {
-        *("GetItem", "PutItem", "UpdateItem", "DeleteItem", "Query", "Scan", "BatchGetItem", "BatchWriteItem"),
-        *("TransactGetItems", "TransactWriteItems", "ExecuteStatement", "BatchExecuteStatement", "ExecuteTransaction"),
-        *("GetRecords", "GetShardIterator", "DescribeEndpoints"),
-    }
-)
-
 
 class ControlPlaneLimit:
-    """One router's bucket for all other operations."""
+    """One router's bucket for the operations of DynamoDB's control plane."""
 
     def __init__(self) -> None:
         self._rate, self._limits = 0, Limits()
 
-    def wrap(self, registry: Mapping[str, Operation]) -> dict[str, Operation]:
-        """The operations, with those of the control plane behind the limit."""
-        return {name: plan if name in DATA_PLANE else partial(self._plan, plan) for name, plan in registry.items()}
+    def limited(self, api: Api) -> Api:
+        """The API, with those operations behind the limit."""
+        control = {name: spec for name, spec in api.specs.items() if spec.plane == "control" and not api.prefix}
+        limited = {name: replace(spec, plan=partial(self._plan, spec.plan)) for name, spec in control.items()}
+        return replace(api, specs={**api.specs, **limited})
 
-    def _plan(self, plan: Operation, body: dict[str, Any], context: RequestContext) -> Plan:
+    def _plan(self, plan: Planner, body: dict[str, Any], context: RequestContext) -> Plan:
         policy = policy_of(context.catalog.topology)
         if policy.mode == "dynamodb":
             if self._rate != (rate := policy.control_plane_requests_per_second):

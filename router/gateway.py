@@ -8,47 +8,42 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
-from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.monitoring import request_feed
-from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.slow_log import SlowLog
-from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.requests.call import PartitionSplitError
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.random_source import RandomSource
-from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.router.access.authorization import UnknownTable
+from trizone.router.access.permissions import Arns
 from trizone.router.access.sigv4 import Request, access_key
-from trizone.router.admin.request_records import message_of, tables_of
+from trizone.router.admin.request_records import shortened, tables_of
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.api import Api, ApiProtocol, Operation, Planner
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import (
     NO_REPLY,
     HttpRequest,
     HttpResponse,
     Respond,
-    error_body,
     may_be_retry,
     plain_response,
 )
+from trizone.router.json_protocol import JsonProtocol
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
-from trizone.router.request_body import decoded
-from trizone.router.shapes.validation import OperationShape
 from trizone.router.unsupported import UnsupportedOperations
 
 if TYPE_CHECKING:
     from trizone.router.access.guard import Guard, Principal
-    from trizone.router.catalog import RouterCatalog
 
 REPLANS_MAX = 4
 SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of children with each plan
@@ -58,10 +53,6 @@ FIRST_NUMBER = 1_000_000_000
 _READING = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Describe", "List")
 
 _log = logging.getLogger(__name__)
-
-
-Operation: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
-"""The entry point of a file in `operations/`: validates the request and returns a plan. Raises ApiError."""
 
 
 class Observer(Protocol):
@@ -84,101 +75,99 @@ class FaultInjector(Protocol):
 
     active: bool
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Operation:
-        """The operation under the active faults, for one request."""
-        ...
-
-    async def serve(self, request: HttpRequest) -> bytes:
-        """Answer an admin's request to the route of the faults. Raises ApiError."""
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:
+        """The operation's plan under the active faults, for one request."""
         ...
 
 
 class Gateway:
-    """Answers requests.
+    """Answers requests for `apis` and `admin_routes`. Each request's context is a copy of `context`.
 
-    `targets` has all API operations by X-Amz-Target, and `registry` the implemented ones by name. `guard` authenticates
-    and authorizes. Without it everything is allowed, and the router serves only loopback addresses. `admin_pages`
-    provide the JSON that an admin can GET, by path.
+    `guard` authenticates and authorizes. Without it everything is allowed, and the router serves only loopback
+    addresses.
     """
 
     def __init__(
         self,
+        apis: Sequence[Api],
+        context: RequestContext,
         *,
-        targets: Mapping[bytes, OperationShape],
-        registry: Mapping[str, Operation],
-        catalog: RouterCatalog,
-        executor: Executor,
-        clock: Clock,
-        random: RandomSource,
-        region: str = "us-east-1",
-        account_id: str = DEFAULT_ACCOUNT_ID,
-        settings: RouterSettings | None = None,
-        storage: ObjectStorage | None = None,
         guard: Guard | None = None,
         observer: Observer | None = None,
-        slow_seconds: float = 1.0,
-        hot_keys: Callable[[str], Awaitable[bytes]] | None = None,
-        admin_pages: Mapping[bytes, Callable[[], Awaitable[bytes]]] | None = None,
         faults: FaultInjector | None = None,
+        admin_routes: Sequence[AdminRoute] = (),
     ) -> None:
-        self._faults = faults
-        self._targets = targets
-        self._registry = registry
-        self._catalog = catalog
-        self._executor = executor
-        self._clock = clock
-        self._random = random
-        self._region = region
-        self._account_id = account_id
-        self._settings = settings
-        self._storage = storage
+        settings = context.settings
+        self.targets = {
+            f"{api.protocol.target_prefix}.{name}".encode(): api.operation(name)
+            for api in apis
+            if api.protocol.target_prefix
+            for name in api.specs
+        }
+        self._apis = apis
+        self._context = replace(context, invoke=self.invoke)
+        self._executor, self._clock = context.executor, context.clock
+        self._arns = Arns(context.region, context.account_id)
         self._guard = guard
-        self._hot_keys = hot_keys
-        self._admin_pages = admin_pages or {}
         self._observer = observer or Unobserved()
-        self._slow_seconds = slow_seconds
+        self._faults = faults
+        self._admin_routes = (*admin_routes, AdminRoute(request_feed.PATH, self._serve_feed, is_prefix=True))
+        self._console_url = settings.console_url if settings else ""
+        self._slow_seconds = settings.slow_request_seconds if settings else 1.0
         self._slow_log = SlowLog(_log)
         self._deadline_seconds = min(settings.retry_seconds, REQUEST_TIME_MAX) if settings else REQUEST_TIME_MAX
-        self._prefix = _base32(random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
-        self._feed = request_feed.RequestFeed(self._prefix, clock)
+        self._prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
+        self._feed = request_feed.RequestFeed(self._prefix, self._clock)
         self._unsupported = UnsupportedOperations()
         self._numbers = count(FIRST_NUMBER)
         self._tasks: set[asyncio.Task[None]] = set()
 
     def handle(self, received: HttpRequest, respond: Respond) -> None:
         """Answer a request, at once or later. `respond` is called exactly once."""
-        request_id = self._request_id()
-        if received.method != b"POST":
-            if page := self._admin_page(received):
-                task = asyncio.create_task(self._serve_admin_page(page, received, request_id, respond))
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
-            else:
-                respond(plain_response(received, request_id, self._settings.console_url if self._settings else ""))
+        received.request_id = request_id = self._request_id()
+        if received.method != b"POST" and self._serve_outside_apis(received, respond):
             return
-        received.request_id = request_id
         journey = _RequestHandler(self, received, self._clock.boottime(), respond)
         if received.waited:
             self._executor.clients.shorten(
                 request_id, self._clock.boottime() + self._deadline_seconds - received.waited
             )
         try:
-            shape, journey.plan = self._named(received, journey)
-            journey.operation = shape.operation
+            operation = self.targets.get(received.headers.get(b"x-amz-target", b""))
+            if operation is None or received.method != b"POST":
+                operation = self._resolve(received, journey)
+            journey.operation, journey.name, journey.protocol = operation, operation.name, operation.api.protocol
             if received.is_refused:
-                writes = not shape.operation.startswith(_READING)
-                raise overloaded(may_have_written=writes and may_be_retry(received.headers))
-            account, journey.caller = self._authenticated(received)
-            journey.body = body = decoded(received.body, shape)
-            shape.validate(body)
-            journey.context = self._context(received, journey, account)
+                raise overloaded(may_have_written=operation.may_write and may_be_retry(received.headers))
+            account, caller = self._authenticated(received, operation)
+            journey.body = body = journey.protocol.decode(received, operation.shape)
+            operation.shape.validate(body)
+            journey.context = self._context_of(received, operation, account, caller)
             if (faults := self._faults) is not None and faults.active:
-                journey.plan = faults.wrap(journey.plan, journey.drop_reply)
+                journey.plan = faults.wrap(operation, journey.drop_reply)
+            else:
+                journey.plan = operation.spec.plan
             self._run(journey.make_plan(), journey)
         except ApiError as error:
             journey.fail(error)
         except Exception:
             journey.fail_unexpectedly()
+
+    async def invoke(self, operation: Operation, body: dict[str, Any], caller: Principal | None) -> bytes:
+        """Validate, authorize and run an operation without HTTP, and return its JSON. Raises ApiError."""
+        operation.shape.validate(body)
+        received = HttpRequest(b"POST", b"/", {}, b"", request_id=self._request_id())
+        journey = _Invocation(self, received, self._clock.boottime(), lambda _: None)
+        journey.operation, journey.name, journey.plan, journey.body = (
+            operation,
+            operation.name,
+            operation.spec.plan,
+            body,
+        )
+        journey.context = self._context_of(received, operation, caller.access_key if caller else "", caller)
+        journey.result = asyncio.get_running_loop().create_future()
+        self._run(journey.make_plan(), journey)
+        return await journey.result
 
     def abandon(self, received: HttpRequest) -> None:
         """Drop what can be dropped of an unanswered request whose client has gone."""
@@ -192,79 +181,76 @@ class Gateway:
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    def _admin_page(self, received: HttpRequest) -> Callable[[], Awaitable[bytes]] | None:
-        target = received.target
-        if self._faults is not None and target.startswith(FAULTS_PATH.encode()) and received.method != b"HEAD":
-            return partial(self._faults.serve, received)
-        if received.method != b"GET":
-            return None
+    def _serve_outside_apis(self, received: HttpRequest, respond: Respond) -> bool:
+        """Answer an admin route, the health check or a stray request. Returns False if it is for an API."""
+        if route := next((each for each in self._admin_routes if each.matches(received)), None):
+            task = asyncio.create_task(self._serve_admin(route, received, respond))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+        elif any(api.protocol.resolve(received) is not None for api in self._apis):
+            return False
+        else:
+            respond(plain_response(received, received.request_id, self._console_url))
+        return True
 
-        async def requests() -> bytes:
-            return msgspec.json.encode(self._feed.poll(target))
-
-        if self._hot_keys is not None and target.startswith(HOT_KEYS_PATH.encode()):
-            return partial(self._hot_keys, target[len(HOT_KEYS_PATH) :].decode("latin-1"))
-        return requests if target.startswith(request_feed.PATH.encode()) else self._admin_pages.get(target)
-
-    async def _serve_admin_page(
-        self, page: Callable[[], Awaitable[bytes]], received: HttpRequest, request_id: str, respond: Respond
-    ) -> None:
+    async def _serve_admin(self, route: AdminRoute, received: HttpRequest, respond: Respond) -> None:
         try:
             if self._guard is not None:
                 request = Request(received.method, received.target, received.headers, received.body)
                 self._guard.require_admin(request, received.address, received.secure)
-            answer = HttpResponse(200, await page(), request_id)
+            answer = HttpResponse(200, await route.serve(received), received.request_id)
         except ApiError as error:
-            answer = HttpResponse(error.status, error_body(error), request_id)
+            answer = _JSON.encode_error(error, received.request_id, self._arns)
         except Exception:
-            _log.exception("request failed", extra={"request_id": request_id})
-            answer = HttpResponse(500, error_body(internal()), request_id)
+            _log.exception("request failed", extra={"request_id": received.request_id})
+            answer = _JSON.encode_error(internal(), received.request_id, self._arns)
         respond(answer)
+
+    async def _serve_feed(self, request: HttpRequest) -> bytes:
+        return msgspec.json.encode(self._feed.poll(request.target))
 
     # --- the stages, in order ---
 
-    def _named(self, received: HttpRequest, journey: _RequestHandler) -> tuple[OperationShape, Operation]:
-        """The requested operation, if it exists and is implemented."""
-        shape = self._targets.get(received.headers.get(b"x-amz-target", b""))
-        if shape is None:
-            journey.operation = self._unsupported.unknown(received.headers.get(b"x-amz-target", b""))
-            raise unknown_operation()
-        plan = self._registry.get(shape.operation)
-        if plan is None:
-            journey.operation = self._unsupported.not_built(shape.operation)
-            raise ApiError("UnknownOperationException", f"Trizone has no {shape.operation} yet.")
-        return shape, plan
+    def _resolve(self, received: HttpRequest, journey: _RequestHandler) -> Operation:
+        """Ask each API's protocol for the operation. Raises ApiError unless it exists and is implemented."""
+        for api in self._apis:
+            if (name := api.protocol.resolve(received)) is not None:
+                if name in api.specs:
+                    return api.operation(name)
+                journey.protocol = api.protocol
+                if name in api.shapes:
+                    journey.name = self._unsupported.not_built(api.prefix + name)
+                    raise ApiError("UnknownOperationException", f"Trizone has no {journey.name} yet.")
+                journey.name = self._unsupported.unknown(api.prefix, name)
+                break
+        raise unknown_operation()
 
-    def _authenticated(self, received: HttpRequest) -> tuple[str, Principal | None]:
+    def _authenticated(self, received: HttpRequest, operation: Operation) -> tuple[str, Principal | None]:
         """The sender's access key ("" if anonymous) and identity (None without a guard)."""
         caller: Principal | None = None
         if self._guard is not None:
             sent = received.body if received.sent is None else received.sent
             request = Request(received.method, received.target, received.headers, sent)
-            caller = self._guard.authenticate(request, received.address, received.secure)
+            caller = self._guard.authenticate(request, received.address, received.secure, operation.api.signing_name)
             if caller.access_key:
                 return caller.access_key, caller
         header = received.headers.get(b"authorization", b"")
         return access_key(header.decode("latin-1")), caller
 
-    def _context(self, received: HttpRequest, journey: _RequestHandler, account: str) -> RequestContext:
+    def _context_of(
+        self, received: HttpRequest, operation: Operation, account: str, caller: Principal | None
+    ) -> RequestContext:
         headers = received.headers
         invocation_id = headers.get(b"amz-sdk-invocation-id", b"").decode("latin-1")
-        return RequestContext(
-            request_id=journey.request_id,
-            operation=journey.operation,
+        return replace(
+            self._context,
+            request_id=received.request_id,
+            operation=operation.name,
             account=account,
             invocation_id=invocation_id,
             body_crc=crc32(received.body) if invocation_id else 0,
-            catalog=self._catalog,
-            executor=self._executor,
-            clock=self._clock,
-            random=self._random,
-            region=self._region,
-            account_id=self._account_id,
-            settings=self._settings,
-            storage=self._storage,
             host=headers.get(b"host", b"").decode("latin-1"),
+            caller=caller,
         )
 
     def _run(self, plan: Plan, journey: _RequestHandler) -> None:
@@ -318,17 +304,19 @@ class _RequestHandler:
         "_received",
         "_respond",
         "body",
-        "caller",
         "context",
+        "name",
         "node_ms",
         "operation",
         "plan",
+        "protocol",
         "replans",
         "reply",
         "request_id",
     )
 
-    plan: Operation
+    operation: Operation
+    plan: Planner
     context: RequestContext
     reply: Callable[[storage_pb2.Reply], bytes]
 
@@ -338,8 +326,8 @@ class _RequestHandler:
         self._respond = respond
         self._received = received
         self.request_id = received.request_id
-        self.operation = ""
-        self.caller: Principal | None = None
+        self.name = ""
+        self.protocol: ApiProtocol = _JSON
         self.body: dict[str, Any] = _NOTHING
         self.replans = 0
         self.node_ms = 0
@@ -347,11 +335,11 @@ class _RequestHandler:
     def make_plan(self) -> Plan:
         """The operation's plan by the newest catalog, if the caller may do it. Raises ApiError."""
         guard = self._gateway._guard
-        if guard is not None and self.caller is not None:
+        if guard is not None and (caller := self.context.caller) is not None:
             try:
-                guard.authorize(self.caller, self.operation, self.body)
+                guard.authorize(caller, self.operation, self.body)
             except UnknownTable:
-                return Work(partial(self._with_newer_catalog, guard, self.caller))
+                return Work(partial(self._with_newer_catalog, guard, caller))
         return self.plan(self.body, self.context)
 
     async def _with_newer_catalog(self, guard: Guard, caller: Principal) -> bytes:
@@ -384,15 +372,14 @@ class _RequestHandler:
         self._respond = lambda _: respond(NO_REPLY)
 
     def succeed(self, body: bytes) -> None:
-        self._answer(HttpResponse(200, body, self.request_id), "")
+        self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
 
     def fail(self, error: ApiError) -> None:
-        body = error_body(error, self._gateway._region, self._gateway._account_id)
-        self._answer(HttpResponse(error.status, body, self.request_id), error.type)
+        self._answer(self.protocol.encode_error(error, self.request_id, self._gateway._arns), error.type, error.message)
 
     def fail_unexpectedly(self) -> None:
         """Respond to an unexpected exception. Call it from the `except` block."""
-        _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.operation})
+        _log.exception("request failed", extra={"request_id": self.request_id, "operation": self.name})
         self.fail(internal())
 
     def _slow_line(self, status: int, error: str, seconds: float) -> dict[str, object]:
@@ -401,7 +388,7 @@ class _RequestHandler:
         """
         told: dict[str, object] = {
             "request_id": self.request_id,
-            "operation": self.operation,
+            "operation": self.name,
             "table": self._table(),
             "status": status,
             "error": error,
@@ -419,35 +406,48 @@ class _RequestHandler:
         name = self.body.get("TableName", "")
         return name if type(name) is str else ""
 
-    def _answer(self, answer: HttpResponse, error: str) -> None:
+    def _answer(self, answer: HttpResponse, error: str, message: str = "") -> None:
         gateway = self._gateway
         seconds = gateway._clock.boottime() - self._began
         received = self._received
         if received.waited or received.has_left:
             gateway._executor.clients.pop(self.request_id, None)
-        gateway._observer.answered(self.operation, self._table(), answer.status, error, seconds + received.waited)
+        gateway._observer.answered(self.name, self._table(), answer.status, error, seconds + received.waited)
         if seconds >= gateway._slow_seconds:
             gateway._slow_log.add(self._began + seconds, partial(self._slow_line, answer.status, error, seconds))
         if gateway._feed.watched:
-            self._record(answer, error, seconds + received.waited)
+            self._record(answer, error, message, seconds + received.waited)
         self._respond(answer)
 
-    def _record(self, answer: HttpResponse, error: str, seconds: float) -> None:
+    def _record(self, answer: HttpResponse, error: str, message: str, seconds: float) -> None:
         record = request_feed.RequestRecord(
             time=self._gateway._clock.wall(),
-            operation=self.operation,
-            table=tables_of(self.operation, self.body, valid=hasattr(self, "context")),
+            operation=self.name,
+            table=tables_of(self.operation if hasattr(self, "context") else None, self.body),
             status=answer.status,
             error=error,
-            message=message_of(answer.body) if error else "",
+            message=shortened(message),
             milliseconds=round(seconds * 1000, 3),
             request_id=self.request_id,
         )
         self._gateway._feed.add(record)
 
 
-# --- bodies ---
+class _Invocation(_RequestHandler):
+    """A request of `Gateway.invoke`. Only the request that causes it is counted."""
 
+    result: asyncio.Future[bytes]
+
+    def succeed(self, body: bytes) -> None:
+        if not self.result.done():
+            self.result.set_result(body)
+
+    def fail(self, error: ApiError) -> None:
+        if not self.result.done():
+            self.result.set_exception(error)
+
+
+_JSON = JsonProtocol("")  # for errors outside any API
 _NOTHING: dict[str, Any] = {}  # placeholder until the body is decoded; never modified
 
 

@@ -2,28 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, Metric
 
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
+from trizone.router.api import Operation
 from trizone.router.catalog import table_name
 
 SERVER_ERRORS: Final = ((500, "InternalServerError"), (503, "ServiceUnavailable"))
 ROWS_MAX: Final = 2_000
 """The limit on distinct (table, operation) labels. Further tables are counted under an empty name."""
 _THROTTLES: Final = (PROVISIONED_EXCEEDED, THROTTLING)
-_THROTTLED_BY_TABLE: Final = ("GetItem", "PutItem", "UpdateItem", "DeleteItem", "Query", "Scan")
 
 
 class RequestMetrics:
     """Counts responses with a few additions each. The metric families are built on scrape."""
 
-    def __init__(self, operations: Iterable[str] = ()) -> None:
+    def __init__(self, operations: Collection[Operation] = ()) -> None:
         """Server errors of `operations` start at 0, because Prometheus's rate() misses the first value of a series."""
-        self._answers = {(operation, status, error): 0 for operation in operations for status, error in SERVER_ERRORS}
+        self._answers = {(each.name, status, error): 0 for each in operations for status, error in SERVER_ERRORS}
+        self._on_items = {each.name for each in operations if each.spec.members}
         self._latencies: dict[str, Histogram] = {}
         self._tables: dict[tuple[str, str], list[float]] = {}  # successes, seconds, errors, throttles
         self._named: dict[tuple[str, str], list[float]] = {}  # the same by names and ARNs, as requests have them
@@ -38,7 +39,7 @@ class RequestMetrics:
         latency.add(seconds)
         of_table = self._named.get((table, operation))
         if of_table is None:
-            exists = status == 200 or (error in _THROTTLES and operation in _THROTTLED_BY_TABLE)
+            exists = status == 200 or (error in _THROTTLES and operation in self._on_items)
             of_table = self._of_table(table if exists else "", operation)
         if status == 200:
             of_table[0] += 1

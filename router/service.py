@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import ipaddress
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from trizone.cluster.clients.admin import AdminClient
@@ -24,13 +24,14 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import common_pb2
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
-from trizone.router.access.policy_watch import watch_policies
 from trizone.router.admin.hot_keys import HotKeyReader
+from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.reachability import Reachability
-from trizone.router.admin.status_page import status_pages
-from trizone.router.apis.dynamodb import REGISTRY
-from trizone.router.apis.scaling.operations import SCALING_REGISTRY
+from trizone.router.admin.status_page import status_routes
+from trizone.router.api import Api
+from trizone.router.apis.registry import APIS
 from trizone.router.catalog import RouterCatalog
+from trizone.router.context import RequestContext
 from trizone.router.control_plane import ControlPlaneLimit
 from trizone.router.faults.api import RouterFaults
 from trizone.router.gateway import Gateway
@@ -43,7 +44,6 @@ from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.metrics import RequestMetrics
 from trizone.router.reads.index_wait import IndexWaitingExecutor
-from trizone.router.shapes.model import scaling_targets, targets
 from trizone.router.workers import WORKERS
 
 REFRESH_SECONDS = 1.0
@@ -71,13 +71,16 @@ class Router:
         keyring: Keyring | None = None,
         known_keys: Iterable[KnownKey] = (),
         storage: ObjectStorage | None = None,
+        apis: Sequence[Api] = APIS,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file."""
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
         transport = self._fault_agent.transport
         self.region = settings.region
-        self.requests = RequestMetrics(REGISTRY | SCALING_REGISTRY)
+        apis = list(map(ControlPlaneLimit().limited, apis))
+        operations = [operation for api in apis for operation in api.operations()]
+        self.requests = RequestMetrics(operations)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
@@ -87,16 +90,13 @@ class Router:
         self._file_users = [key.user for key in known_keys]
         self._tasks = Tasks()
         self.guard = self._make_guard(keyring, known_keys, clock)
-        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, REGISTRY)
+        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations)
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
         job_context = JobContext(self.catalog, self.executor, storage, clock, random)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
-        self._gateway = Gateway(
-            targets=targets() | scaling_targets(),
-            registry=ControlPlaneLimit().wrap(REGISTRY) | SCALING_REGISTRY,
-            hot_keys=self.hot_keys.page,
+        context = RequestContext(
             catalog=self.catalog,
             executor=self.executor,
             clock=clock,
@@ -105,11 +105,10 @@ class Router:
             account_id=settings.account_id,
             settings=settings,
             storage=storage,
-            guard=self.guard,
-            observer=self.requests,
-            slow_seconds=settings.slow_request_seconds,
-            faults=self.faults,
-            admin_pages=status_pages(settings, transport, self.catalog),
+        )
+        routes = (self.faults.route, self.hot_keys.route, *status_routes(settings, transport, self.catalog))
+        self._gateway = Gateway(
+            apis, context, guard=self.guard, observer=self.requests, faults=self.faults, admin_routes=routes
         )
         self.limits = Limits(
             connections=settings.connections_max,
@@ -125,6 +124,7 @@ class Router:
             clock,
             lambda: self.executor.outstanding,
             self.replies,
+            weights={target: operation.spec.weight for target, operation in self._gateway.targets.items()},
             wait_seconds=wait_seconds,
             body_max=settings.max_body,
         )

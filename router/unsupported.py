@@ -9,7 +9,7 @@ from typing import Final
 UNKNOWN_MAX: Final = 32
 """How many names outside the API model get a log line and a metric label. Clients choose them, so they need a bound."""
 
-_TARGET = re.compile(rb"DynamoDB(?:Streams)?_20120810\.([A-Za-z][A-Za-z0-9]{0,63})")
+_NAME = re.compile("[A-Za-z][A-Za-z0-9]{0,63}")
 _log = logging.getLogger(__name__)
 
 
@@ -29,10 +29,8 @@ class UnsupportedOperations:
             )
         return operation
 
-    def unknown(self, target: bytes) -> str:
-        """For an X-Amz-Target outside the model, perhaps of a newer SDK; "" if it is malformed or one too many."""
-        found = _TARGET.fullmatch(target)
-        name = found[1].decode() if found else ""
-        if name and len(self._unknown) < UNKNOWN_MAX:
-            self._unknown.add(name)
-        return self.not_built(name) if name in self._unknown else ""
+    def unknown(self, prefix: str, name: str) -> str:
+        """For a name outside the model, perhaps of a newer SDK; "" if it is malformed or one too many."""
+        if _NAME.fullmatch(name) and len(self._unknown) < UNKNOWN_MAX:
+            self._unknown.add(prefix + name)
+        return self.not_built(prefix + name) if prefix + name in self._unknown else ""

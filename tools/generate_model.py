@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes router/shapes/*.json: the input shapes of every operation, from the service models that botocore ships.
+"""Writes each model.json: the input shapes of every operation, from the service models that botocore ships.
 
 Run it in the project's environment after botocore (a development dependency) has moved. Names, types and bounds only:
 no prose.
@@ -13,7 +13,7 @@ from typing import Any
 
 MODEL_FILE = Path(__file__).resolve().parents[1] / "router" / "shapes" / "model.json"
 SERVICES = ("dynamodb", "dynamodbstreams")
-SCALING_FILE = MODEL_FILE.with_name("scaling_model.json")
+SCALING_FILE = MODEL_FILE.parents[1] / "apis" / "scaling" / "model.json"
 SCALING_SERVICES = ("application-autoscaling",)
 BOUNDS = ("enum", "min", "max", "pattern")
 

@@ -17,12 +17,12 @@ from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.policy import Statement, Verdict, condition_keys, policy_of, verdict
 from trizone.dynamo.policy_conditions import Context
 from trizone.router.access.credentials import Account
-from trizone.router.access.permissions import AccessRequest, asks_of
+from trizone.router.access.permissions import AccessRequest, Arns, on_item, on_rows
+from trizone.router.api import Operation
 from trizone.router.tables.attachments import attachments_of, stream_label
 
 RESOURCE_STATEMENTS_MAX = 4_096
 SURE_MAX = 4_096
-SINGLE_TABLE = frozenset({"GetItem", "PutItem", "UpdateItem", "DeleteItem", "Query", "Scan"})
 
 
 class UnknownTable(Exception):  # noqa: N818 - a question, not a fault
@@ -53,7 +53,7 @@ class ConditionContext(NamedTuple):
 
 def check_access(
     account: Account,
-    operation: str,
+    operation: Operation,
     body: dict[str, Any],
     topology: Topology,
     circumstances: ConditionContext,
@@ -66,32 +66,32 @@ def check_access(
     """
     if account.admin:
         return
-    asked = list(asks_of(operation, body, region, account.account_id))
+    asked = list(operation.permissions(body, Arns(region, account.account_id)))
     for ask in asked:
         _check(account, ask, topology, circumstances, region, final)
     _keep_if_sure(account, operation, body, asked)
 
 
-def is_sure(account: Account, operation: str, body: dict[str, Any], topology: Topology) -> bool:
+def is_sure(account: Account, operation: Operation, body: dict[str, Any], topology: Topology) -> bool:
     """Whether an unconditional Allow is cached for this request. This is the fast path of most requests, and does not
     consider the table's resource policy.
     """
     name = body.get("TableName")
-    if name is None or (operation, name, body.get("IndexName")) not in account.sure:
+    if name is None or (operation.name, name, body.get("IndexName")) not in account.sure:
         return False
     table = topology.table_named(name)
     return table is not None and not table.resource_policy
 
 
-def _keep_if_sure(account: Account, operation: str, body: dict[str, Any], asks: list[AccessRequest]) -> None:
+def _keep_if_sure(account: Account, operation: Operation, body: dict[str, Any], asks: list[AccessRequest]) -> None:
     """Cache the decision if a statement allows it and no applicable statement has conditions."""
-    if operation not in SINGLE_TABLE or len(asks) != 1:
+    if operation.spec.permissions not in (on_item, on_rows):
         return
     own, wanted = account.applicable(asks[0].action, asks[0].resource)
     if own and not wanted and not any(each.deny for each in own):
         if len(account.sure) >= SURE_MAX:
             account.sure.clear()
-        account.sure.add((operation, body["TableName"], body.get("IndexName")))
+        account.sure.add((operation.name, body["TableName"], body.get("IndexName")))
 
 
 def _check(

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, is_sure
 from trizone.router.access.credentials import Account, Credentials
-from trizone.router.access.sigv4 import Request, Verifier
-from trizone.router.scaling.names import SERVICE, TARGET_PREFIX
+from trizone.router.access.sigv4 import SERVICE, Request, Verifier
+from trizone.router.api import Operation
 
 if TYPE_CHECKING:
     from trizone.cluster.catalog.topology import Topology
@@ -47,26 +48,24 @@ class Guard:
     ) -> None:
         self.refusals: dict[str, int] = {}
         self._enforces = mode == "enforce"
-        self._verifier = Verifier(region, credentials.find)
-        self._scaling_verifier = Verifier(region, credentials.find, SERVICE)
+        self._verifier_of = cache(partial(Verifier, region, credentials.find))
         self._region = region
         self._wall = wall
         self._topology = topology
         self._warned: dict[tuple[str, str], float] = {}
 
-    def authenticate(self, request: Request, address: str, secure: bool) -> Principal:
-        """Who signed the request. Raises ApiError."""
+    def authenticate(self, request: Request, address: str, secure: bool, service: str = SERVICE) -> Principal:
+        """Who signed the request for this service. Raises ApiError."""
         now = self._wall()
         circumstances = ConditionContext(address, secure, now)
-        scaling = request.headers.get(b"x-amz-target", b"").startswith(TARGET_PREFIX) and request.method == b"POST"
         try:
-            access_key, key = (self._scaling_verifier if scaling else self._verifier).verify(request, now)
+            access_key, key = self._verifier_of(service).verify(request, now)
         except ApiError as error:
             self._refuse(error, address, "")
             return Principal("", None, circumstances)
         return Principal(access_key, key.account, circumstances)
 
-    def authorize(self, caller: Principal, operation: str, body: dict[str, Any], *, final: bool = False) -> None:
+    def authorize(self, caller: Principal, operation: Operation, body: dict[str, Any], *, final: bool = False) -> None:
         """Whether the caller may do it. Raises ApiError, and UnknownTable unless `final`: see `check_access`."""
         account = caller.account
         if account is None or account.admin:

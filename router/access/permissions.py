@@ -5,12 +5,12 @@ Source: "Actions, resources, and condition keys for Amazon DynamoDB" in AWS's se
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Any, NamedTuple
 
-from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
@@ -21,7 +21,6 @@ from trizone.router.catalog import table_name
 from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.planning import item_key, plan_select
 from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
-from trizone.router.scaling import names as scaling
 from trizone.router.streams.identifiers import decode_iterator
 from trizone.router.tables.attachments import stream_label
 
@@ -37,6 +36,7 @@ RETURN_VALUES = "dynamodb:returnvalues"
 RETURN_CONSUMED_CAPACITY = "dynamodb:returnconsumedcapacity"
 ENCLOSING_OPERATION = "dynamodb:enclosingoperation"
 FULL_TABLE_SCAN = "dynamodb:fulltablescan"
+PARTIQL_ACTIONS = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDelete")
 
 
 class AccessRequest(NamedTuple):
@@ -51,62 +51,11 @@ class AccessRequest(NamedTuple):
     exists: bool = True
 
 
-_ON_RESOURCE = frozenset(
-    {
-        "TagResource",
-        "UntagResource",
-        "ListTagsOfResource",
-        "PutResourcePolicy",
-        "GetResourcePolicy",
-        "DeleteResourcePolicy",
-    }
-)
-"""Operations whose ResourceArn names a table or a stream."""
-
-
-def asks_of(
-    operation: str, body: dict[str, Any], region: str, account_id: str = DEFAULT_ACCOUNT_ID
-) -> Iterator[AccessRequest]:
-    """The permissions for a request that passed shape validation. Raises ApiError if it is malformed."""
-    namer = _NAMERS.get(operation)
-    if namer is not None:
-        yield from namer(body, _Arns(region, account_id))
-        return
-    if operation.startswith(scaling.PREFIX):
-        yield from _on_scalable_target(operation, body, region, account_id)
-        return
-    action = f"dynamodb:{operation}"
-    arns = _Arns(region, account_id)
-    name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("GlobalTableName")
-    if operation in _ON_RESOURCE:
-        name = body.get("ResourceArn")
-    if isinstance(name, str):
-        on_stream = operation in _ON_RESOURCE and stream_label(name)
-        yield AccessRequest(action, arns.stream(name) if on_stream else arns.table(name), table_name(name))
-    else:
-        yield AccessRequest(action, "*")
-
-
-def _on_scalable_target(action: str, body: dict[str, Any], region: str, account_id: str) -> Iterator[AccessRequest]:
-    """A target changes its table's capacity, so registering one also needs the permission to do that."""
-    if action.startswith(f"{scaling.PREFIX}Describe"):
-        yield AccessRequest(action, "*")
-    elif "ResourceARN" in body:
-        yield AccessRequest(action, body["ResourceARN"])
-    else:
-        arn = scaling.target_arn(region, account_id, body["ResourceId"], body["ScalableDimension"])
-        yield AccessRequest(action, arn)
-        if body.get("Tags"):
-            yield AccessRequest(f"{scaling.PREFIX}TagResource", arn)
-        resource = scaling.RESOURCE_ID.fullmatch(body["ResourceId"])
-        if resource is not None and action == f"{scaling.PREFIX}RegisterScalableTarget":
-            yield AccessRequest("dynamodb:UpdateTable", _Arns(region, account_id).table(resource[1]), resource[1])
-
-
-class _Arns:
+class Arns:
     """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy."""
 
     def __init__(self, region: str, account_id: str) -> None:
+        self.region, self.account_id = region, account_id
         self._prefix = f"arn:aws:dynamodb:{region}:{account_id}:table/"
 
     def table(self, name: str) -> str:
@@ -119,10 +68,15 @@ class _Arns:
         return f"{self.table(arn)}/stream/{stream_label(arn)}"
 
 
+Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
+"""From an operation's name and a request of its shape. Raises ApiError if the request is malformed."""
+
+
 # --- single items, queries and scans ---
 
 
-def _on_item(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_item(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on one item."""
     name = body["TableName"]
     details = partial(_item_details, operation, body)
     yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), details)
@@ -153,7 +107,8 @@ def _return_values(body: Mapping[str, Any]) -> tuple[str, ...]:
     return _sorted(wanted | {shown} if shown and shown != "NONE" else wanted)
 
 
-def _on_rows(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_rows(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """A Query or Scan of a table or index."""
     name = body["TableName"]
     resource = arns.index(name, body.get("IndexName"))
     yield AccessRequest(f"dynamodb:{operation}", resource, table_name(name), partial(_row_details, operation, body))
@@ -184,10 +139,11 @@ def _selected(body: Mapping[str, Any]) -> str:
 # --- batches and transactions: authorized per table and per item ---
 
 
-def _on_batch_get(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_batch_get(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """One permission per table."""
     for name, request in body["RequestItems"].items():
         details = partial(_batch_get_details, body, request)
-        yield AccessRequest("dynamodb:BatchGetItem", arns.table(name), table_name(name), details)
+        yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), details)
 
 
 def _batch_get_details(
@@ -201,10 +157,11 @@ def _batch_get_details(
     return _with_capacity(details, body)
 
 
-def _on_batch_write(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_batch_write(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """One permission per table."""
     for name, requests in body["RequestItems"].items():
         details = partial(_batch_write_details, body, requests)
-        yield AccessRequest("dynamodb:BatchWriteItem", arns.table(name), table_name(name), details)
+        yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), details)
 
 
 def _batch_write_details(
@@ -224,11 +181,12 @@ def _batch_write_details(
 _ACTIONS = {"Put": "PutItem", "Update": "UpdateItem", "Delete": "DeleteItem", "ConditionCheck": "ConditionCheckItem"}
 
 
-def _on_transaction(enclosing: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_transaction(enclosing: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """Each action needs the permission of its single operation."""
     for member in body["TransactItems"]:
         for kind, request in member.items():
             operation = _ACTIONS.get(kind, "GetItem")
-            for ask in _on_item(operation, request, arns):
+            for ask in on_item(operation, request, arns):
                 yield ask._replace(details=partial(_within, enclosing, ask.details))
 
 
@@ -241,11 +199,14 @@ def _within(
 # --- PartiQL ---
 
 
-def _on_statement(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_statement(_operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """PartiQL has an action for each kind of statement."""
     yield _asked_by(body["Statement"], body, arns)
 
 
-def _on_statements(member: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """One permission per statement."""
+    member = "TransactStatements" if operation == "ExecuteTransaction" else "Statements"
     check_together(each["Statement"] for each in body[member])
     for each in body[member]:
         try:
@@ -259,7 +220,7 @@ def _on_statements(member: str, body: dict[str, Any], arns: _Arns) -> Iterator[A
         yield ask
 
 
-def _asked_by(text: str, body: dict[str, Any], arns: _Arns) -> AccessRequest:
+def _asked_by(text: str, body: dict[str, Any], arns: Arns) -> AccessRequest:
     parsed = parse(text)
     source = source_of(parsed.statement)
     kind = "Select" if isinstance(parsed.statement, Exists) else type(parsed.statement).__name__
@@ -315,53 +276,76 @@ def _select_details(statement: Select, values: list[AttributeValue], table: Tabl
 # --- tables and streams ---
 
 
-def _on_new_table(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on the table that it names, if any."""
+    name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("GlobalTableName")
+    resource, table = (arns.table(name), table_name(name)) if isinstance(name, str) else ("*", "")
+    yield AccessRequest(f"dynamodb:{operation}", resource, table)
+
+
+def on_resource(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on the table or stream in ResourceArn."""
+    arn = body["ResourceArn"]
+    yield AccessRequest(
+        f"dynamodb:{operation}", arns.stream(arn) if stream_label(arn) else arns.table(arn), table_name(arn)
+    )
+
+
+def on_new_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """Tags and a policy need their own permissions."""
     name = body["TableName"]
-    wanted = ["CreateTable"]
+    wanted = [operation]
     wanted += ["TagResource"] if body.get("Tags") else []
     wanted += ["PutResourcePolicy"] if body.get("ResourcePolicy") else []
-    for operation in wanted:
-        yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), exists=False)
+    for action in wanted:
+        yield AccessRequest(f"dynamodb:{action}", arns.table(name), table_name(name), exists=False)
 
 
-def _on_insights(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_insights(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on a table or index."""
     name = body["TableName"]
     yield AccessRequest(f"dynamodb:{operation}", arns.index(name, body.get("IndexName")), table_name(name))
 
 
-def _on_all_tables(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:  # noqa: ARG001
-    yield AccessRequest("dynamodb:ListTables", arns.table("*"))
+def on_all_tables(operation: str, _body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on `table/*`."""
+    yield AccessRequest(f"dynamodb:{operation}", arns.table("*"))
 
 
-def _on_stream(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_stream(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on one stream."""
     arn = decode_iterator(body["ShardIterator"])[0] if operation == "GetRecords" else body["StreamArn"]
     yield AccessRequest(f"dynamodb:{operation}", arns.stream(arn), table_name(arn))
 
 
-def _on_streams(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_streams(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on the streams of one table or of all."""
     name = body.get("TableName")
     yield AccessRequest(
-        "dynamodb:ListStreams", arns.stream(f"{arns.table(name or '*')}/stream/*"), table_name(name or "")
+        f"dynamodb:{operation}", arns.stream(f"{arns.table(name or '*')}/stream/*"), table_name(name or "")
     )
 
 
 # --- exports and imports: routers use their own S3 credentials, so the user needs permission for the objects too ---
 
 
-def _on_export(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
-    yield AccessRequest("dynamodb:ExportTableToPointInTime", arns.table(body["TableArn"]), table_name(body["TableArn"]))
+def on_export(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The table, and the objects to write."""
+    yield AccessRequest(f"dynamodb:{operation}", arns.table(body["TableArn"]), table_name(body["TableArn"]))
     yield _on_objects("PutObject", body, under(body.get("S3Prefix"), "AWSDynamoDB/"))
 
 
-def _on_import(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_import(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The new table, and the objects to read."""
     name, source = body["TableCreationParameters"]["TableName"], body["S3BucketSource"]
-    yield AccessRequest("dynamodb:ImportTable", arns.table(name), table_name(name), exists=False)
+    yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), exists=False)
     yield _on_objects("GetObject", source, source.get("S3KeyPrefix", ""))
 
 
-def _on_bulk_put(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_bulk_put(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The table, and the objects to read and write."""
     name, source, output = body["TableName"], body["InputS3Configuration"], body["OutputS3Configuration"]
-    yield AccessRequest("dynamodb:StartBulkPutItems", arns.table(name), table_name(name))
+    yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name))
     yield _on_objects("GetObject", source, source.get("S3KeyPrefix", ""))
     if "S3Bucket" in output:
         yield _on_objects("PutObject", output, under(output.get("S3KeyPrefix"), "AWSDynamoDB/"))
@@ -371,12 +355,12 @@ def _on_objects(action: str, members: Mapping[str, Any], prefix: str) -> AccessR
     return AccessRequest(f"s3:{action}", f"arn:aws:s3:::{members['S3Bucket']}/{prefix}*")
 
 
-def _on_job(verb: str, noun: str, body: dict[str, Any], _arns: _Arns) -> Iterator[AccessRequest]:
-    """A job or a backup is found by its exact ARN, so that has no other spelling."""
-    yield AccessRequest(f"dynamodb:{verb}{noun}", body[f"{noun}Arn"])
+def on_arn(operation: str, body: dict[str, Any], _arns: Arns) -> Iterator[AccessRequest]:
+    """A job or a backup is found by its exact ARN, so that has no other spelling. DescribeExport has an ExportArn."""
+    yield AccessRequest(f"dynamodb:{operation}", body[re.sub("^[A-Z][a-z]+", "", operation) + "Arn"])
 
 
-def _on_restore(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
+def on_restore(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
     """Like DynamoDB, a restore also needs permission to read and write the new table."""
     if operation == "RestoreTableFromBackup":
         yield AccessRequest(f"dynamodb:{operation}", body["BackupArn"])
@@ -391,34 +375,9 @@ def _on_restore(operation: str, body: dict[str, Any], arns: _Arns) -> Iterator[A
         yield AccessRequest(f"dynamodb:{action}", arns.table(target), target, exists=False)
 
 
-def _on_backups(body: dict[str, Any], arns: _Arns) -> Iterator[AccessRequest]:
-    yield AccessRequest("dynamodb:ListBackups", f"{arns.table(body.get('TableName') or '*')}/backup/*")
-
-
-_Namer = Callable[[dict[str, Any], _Arns], Iterator[AccessRequest]]
-_NAMERS: dict[str, _Namer] = {
-    **{each: partial(_on_item, each) for each in ("GetItem", "PutItem", "UpdateItem", "DeleteItem")},
-    **{each: partial(_on_rows, each) for each in ("Query", "Scan")},
-    **{each: partial(_on_transaction, each) for each in ("TransactGetItems", "TransactWriteItems")},
-    **{each: partial(_on_stream, each) for each in ("DescribeStream", "GetShardIterator", "GetRecords")},
-    **{each: partial(_on_insights, each) for each in ("DescribeContributorInsights", "UpdateContributorInsights")},
-    "BatchGetItem": _on_batch_get,
-    "BatchWriteItem": _on_batch_write,
-    "ExecuteStatement": _on_statement,
-    "BatchExecuteStatement": partial(_on_statements, "Statements"),
-    "ExecuteTransaction": partial(_on_statements, "TransactStatements"),
-    "CreateTable": _on_new_table,
-    "ExportTableToPointInTime": _on_export,
-    "ImportTable": _on_import,
-    "StartBulkPutItems": _on_bulk_put,
-    **{f"Describe{noun}": partial(_on_job, "Describe", noun) for noun in ("Export", "Import", "BulkOperation")},
-    "CancelBulkOperation": partial(_on_job, "Cancel", "BulkOperation"),
-    **{f"{verb}Backup": partial(_on_job, verb, "Backup") for verb in ("Describe", "Delete")},
-    **{each: partial(_on_restore, each) for each in ("RestoreTableFromBackup", "RestoreTableToPointInTime")},
-    "ListBackups": _on_backups,
-    "ListTables": _on_all_tables,
-    "ListStreams": _on_streams,
-}
+def on_backups(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The operation on the backups of one table or of all."""
+    yield AccessRequest(f"dynamodb:{operation}", f"{arns.table(body.get('TableName') or '*')}/backup/*")
 
 
 # --- parts ---

@@ -7,7 +7,7 @@ import asyncio
 import msgspec
 
 from trizone.cluster.clients.admin import AdminClient, NoLeaderError
-from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys
+from trizone.cluster.monitoring.hot_keys import PATH, HotKey, HotKeys
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import admission_pb2, storage_pb2
@@ -15,6 +15,8 @@ from trizone.dynamo.errors import unavailable
 from trizone.dynamo.keys import HASH_SIZE, next_key, prefix_end
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import load
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.http.messages import HttpRequest
 from trizone.router.reads.pages import is_segment_start
 from trizone.router.reads.range_reader import first_partition
 
@@ -27,10 +29,10 @@ class HotKeyReader:
     def __init__(self, admin: AdminClient, executor: Executor) -> None:
         self._admin = admin
         self._executor = executor
+        self.route = AdminRoute(PATH, self._serve, is_prefix=True)
 
-    async def page(self, name: str) -> bytes:
-        """`of_table` as JSON."""
-        return msgspec.json.encode(await self.of_table(name))
+    async def _serve(self, request: HttpRequest) -> bytes:
+        return msgspec.json.encode(await self.of_table(request.target[len(PATH) :].decode("latin-1")))
 
     async def of_table(self, name: str) -> list[HotKeys]:
         """The hot keys of a table and of each global index; empty if there is no such table. Raises ApiError."""

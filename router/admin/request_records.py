@@ -1,34 +1,28 @@
-"""What `trizone requests` shows of a request's body and of its answer."""
+"""What `trizone requests` shows of a request's body."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from typing import Any, Final
 
-import orjson
-
-from trizone.router.access.permissions import asks_of
+from trizone.router.access.permissions import Arns
+from trizone.router.api import Operation
 
 TEXT_MAX: Final = 300
 
 
-def tables_of(operation: str, body: dict[str, Any], *, valid: bool) -> str:
-    """The tables that a request names, joined by commas. `valid`: the body has the operation's shape."""
+def tables_of(operation: Operation | None, body: dict[str, Any]) -> str:
+    """The tables that a request names, joined by commas. `operation` is None unless the body has its shape."""
     name = body.get("TableName")
     if type(name) is str:
-        return _cut(name)
+        return shortened(name)
     names: dict[str, None] = {}
     with suppress(Exception):  # a request that cannot be understood must still get its answer
-        for ask in asks_of(operation, body, "") if valid else ():
+        for ask in operation.permissions(body, Arns("", "")) if operation else ():
             names[ask.table] = None
-    return _cut(",".join(filter(None, names)))
+    return shortened(",".join(filter(None, names)))
 
 
-def message_of(error_body: bytes) -> str:
-    """The message in the body of an error."""
-    error = orjson.loads(error_body)
-    return _cut(error.get("message") or error.get("Message", ""))
-
-
-def _cut(text: str) -> str:
+def shortened(text: str) -> str:
+    """At most `TEXT_MAX` characters and an ellipsis."""
     return text if len(text) <= TEXT_MAX else text[:TEXT_MAX] + "..."

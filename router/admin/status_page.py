@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 import msgspec
@@ -21,13 +21,13 @@ from trizone.cluster.clients.survey import (
 )
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.settings import RouterSettings
+from trizone.router.admin.routes import AdminRoute
 from trizone.router.catalog import RouterCatalog
+from trizone.router.http.messages import HttpRequest
 
 
-def status_pages(
-    settings: RouterSettings, transport: Transport, catalog: RouterCatalog
-) -> dict[bytes, Callable[[], Awaitable[bytes]]]:
-    """The pages by path."""
+def status_routes(settings: RouterSettings, transport: Transport, catalog: RouterCatalog) -> list[AdminRoute]:
+    """One route for each page."""
 
     async def cluster(answer_s: float = ANSWER_S) -> Survey:
         nodes = {node.address for node in catalog.topology.nodes.values()}
@@ -36,11 +36,8 @@ def status_pages(
     async def regions() -> ReplicatorSurvey:
         return await survey_replicators(transport, settings.cluster_id, settings.region, settings.replicators)
 
-    return {
-        PATH.encode(): _Page(cluster).body,
-        QUICK_PATH.encode(): _Page(lambda: cluster(QUICK_ANSWER_S)).body,
-        REGIONS_PATH.encode(): _Page(regions).body,
-    }
+    surveys = {PATH: _Page(cluster), QUICK_PATH: _Page(lambda: cluster(QUICK_ANSWER_S)), REGIONS_PATH: _Page(regions)}
+    return [AdminRoute(path, page.body) for path, page in surveys.items()]
 
 
 class _Page:
@@ -50,7 +47,7 @@ class _Page:
         self._survey = survey
         self._running: asyncio.Task[object] | None = None
 
-    async def body(self) -> bytes:
+    async def body(self, _request: HttpRequest) -> bytes:
         if self._running is None or self._running.done():
             self._running = asyncio.create_task(self._survey())
         return msgspec.json.encode(await self._running)

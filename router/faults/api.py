@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -14,13 +14,14 @@ from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, L
 from trizone.cluster.faults.model import PATH, REQUEST_KINDS, Fault, FaultError, FaultStatus, fault_from
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.errors import ApiError, validation
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.api import Operation, Planner
 from trizone.router.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultyRequest
 from trizone.router.faults.shards import split_shards
 from trizone.router.faults.validation import check_fault
-from trizone.router.gateway import Operation
 from trizone.router.http.messages import HttpRequest
 
 COMMAND_SECONDS: Final = 60.0
@@ -31,14 +32,15 @@ class RouterFaults:
     """`active`: a fault may affect requests. The methods that take or return faults raise FaultError."""
 
     def __init__(
-        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Collection[str]
+        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Iterable[Operation]
     ) -> None:
         self.active = False
         self.events = InjectedEvents()
+        self.route = AdminRoute(PATH, self._serve, is_prefix=True, methods=(b"GET", b"PUT", b"DELETE", b"PATCH"))
         self._agent = agent
         self._catalog = catalog
         self._executor = executor
-        self._operations = operations
+        self._operations = {each.name: each for each in operations}
         self._state = FaultState()
 
     async def apply(self, state: FaultState) -> None:
@@ -49,8 +51,8 @@ class RouterFaults:
         self.active = bool(faults or state.iterators)
         self.events.keep_only(self._catalog.find)
 
-    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Operation:
-        """The operation under the active faults, for one request."""
+    def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:
+        """The operation's plan under the active faults, for one request."""
         return FaultyRequest(self._agent, self._state, self.events, operation, drop_reply).plan
 
     async def add(self, fault: Fault) -> Sequence[FaultStatus]:
@@ -76,8 +78,7 @@ class RouterFaults:
         self._check_allowed()
         return await self._agent.command(ClearFaults(id_), COMMAND_SECONDS)
 
-    async def serve(self, request: HttpRequest) -> bytes:
-        """Answer an admin's request to the route. Raises ApiError."""
+    async def _serve(self, request: HttpRequest) -> bytes:
         # A browser adds Origin to every PUT and DELETE, even to the page's own host, and a page cannot remove it.
         if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
             raise ApiError("AccessDeniedException", "Web pages cannot use faults")

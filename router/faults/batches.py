@@ -10,7 +10,7 @@ import orjson
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.apis.dynamodb.batch_execute_statement import statement_error
-from trizone.router.faults.matching import RequestMember
+from trizone.router.items.members import RequestMember
 
 
 def only(operation: str, body: dict[str, Any], wanted: Callable[[int], bool]) -> dict[str, Any]:

@@ -17,19 +17,12 @@ from trizone.cluster.faults.model import Fault, FaultError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, internal, limit_exceeded, transaction_conflict, unavailable
 from trizone.dynamo.throttling import CAUSES, Throttle, ThrottledError, control_plane_throttled, parse_reason
+from trizone.router.api import Operation
 from trizone.router.context import RequestContext
 from trizone.router.faults import batches
 from trizone.router.faults.events import InjectedEvents
-from trizone.router.faults.matching import (
-    BATCHES,
-    ITEM_OPERATIONS,
-    TRANSACTIONS,
-    RequestMember,
-    affected,
-    may_affect,
-    members_of,
-)
-from trizone.router.gateway import Operation
+from trizone.router.faults.matching import affected, is_on_items, may_affect, members_of
+from trizone.router.items.members import RequestMember
 from trizone.router.plan import Plan, StalePlanError, Work, carry_out
 from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, reason_of, throttle_failure
@@ -64,18 +57,18 @@ class FaultyRequest:
         if any(fault.kind == "lose-region" for fault in self._faults.values()):
             self._drop_reply()
             raise unavailable("A fault has made the region unreachable")
-        plan = self._operation(body, context)
+        plan = self._operation.spec.plan(body, context)
         if context.operation == "GetRecords":
             self._iterator = blake2b(body["ShardIterator"].encode(), digest_size=8).hexdigest()
             if self._iterator in self._expired:
                 raise expired_iterator()
-        faults = {id_: fault for id_, fault in self._faults.items() if may_affect(fault, context.operation)}
-        members = members_of(context.operation, body) if faults else []
-        self._faults = {id_: fault for id_, fault in faults.items() if affected(fault, context.operation, members)}
+        faults = {id_: fault for id_, fault in self._faults.items() if may_affect(fault, self._operation)}
+        members = members_of(self._operation, body) if faults else []
+        self._faults = {id_: fault for id_, fault in faults.items() if affected(fault, self._operation, members)}
         return Work(partial(self._run, body, context, members)) if self._faults else plan
 
     async def _run(self, body: dict[str, Any], context: RequestContext, members: list[RequestMember]) -> bytes:
-        if context.operation in ITEM_OPERATIONS and not await _tables_exist(context, members):
+        if is_on_items(self._operation) and not await _tables_exist(context, members):
             return await self._execute(body, context)
         slow, failure = await self._hit("slow"), await self._hit(*_FAILURES)
         if slow or failure or any(fault.kind == "lost-reply" for fault in self._faults.values()):
@@ -104,23 +97,23 @@ class FaultyRequest:
         return self._hits[kinds]
 
     async def _execute(self, body: dict[str, Any], context: RequestContext) -> bytes:
-        return await carry_out(self._operation(body, context), context.executor)
+        return await carry_out(self._operation.spec.plan(body, context), context.executor)
 
     async def _fail(
         self, fault: Fault, body: dict[str, Any], context: RequestContext, members: list[RequestMember]
     ) -> bytes:
         """Fail the affected members. Only a batch executes the others. Raises ApiError."""
-        operation = context.operation
-        if fault.kind == "internal-error" or operation not in ITEM_OPERATIONS:
+        operation, group = context.operation, self._operation.spec.group
+        if fault.kind == "internal-error" or not is_on_items(self._operation):
             raise _request_error(fault, operation)
-        errors = {at: _member_error(fault, members[at], context) for at in affected(fault, operation, members)}
+        errors = {at: _member_error(fault, members[at], context) for at in affected(fault, self._operation, members)}
         if not self._is_counted:
             self._is_counted = True
             for at, error in errors.items():
                 self._events.count(members[at].table, error)
-        if operation in TRANSACTIONS and (len(members) > 1 or fault.kind == "conflict"):
+        if group == "transaction" and (len(members) > 1 or fault.kind == "conflict"):
             raise canceled(len(members), {at: reason_of(_failure(error)) for at, error in errors.items()})
-        if operation not in BATCHES or (len(errors) == len(members) and operation != "BatchExecuteStatement"):
+        if group != "batch" or (len(errors) == len(members) and operation != "BatchExecuteStatement"):
             raise errors[0]
         response = await self._execute(batches.only(operation, body, lambda at: at not in errors), context)
         if operation == "BatchExecuteStatement":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.model import Fault, FaultError, check_known
@@ -10,10 +10,13 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import CAUSES, parse_reason
 from trizone.dynamo.values import canonical_value
-from trizone.router.faults.matching import ITEM_OPERATIONS, OPERATIONS
+from trizone.router.api import Operation
+from trizone.router.faults.matching import FITS, is_on_items
 
 
-def check_fault(fault: Fault, topology: Topology, operations: Collection[str], regions: Collection[str]) -> None:
+def check_fault(
+    fault: Fault, topology: Topology, operations: Mapping[str, Operation], regions: Collection[str]
+) -> None:
     """Raises FaultError."""
     if fault.node is not None:
         check_known("node", fault.node, {node.name for node in topology.nodes.values()})
@@ -32,12 +35,15 @@ def check_fault(fault: Fault, topology: Topology, operations: Collection[str], r
             check_known("table", fault.table, topology.table_names())
 
 
-def _check_operation(fault: Fault, operation: str, operations: Collection[str]) -> None:
+def _check_operation(fault: Fault, operation: str, operations: Mapping[str, Operation]) -> None:
     check_known("operation", operation, operations)
-    if operation not in (fitting := OPERATIONS.get(fault.kind, operations)):
+    if (fits := FITS.get(fault.kind)) and not fits(operations[operation]):
+        fitting = (name for name, each in operations.items() if fits(each))
         raise FaultError(f"The fault {fault.kind} applies only to {', '.join(sorted(fitting))}.")
     for option in ("key", "index", "reason"):
-        if option in fault.options and (operation not in ITEM_OPERATIONS or (operation, option) == ("Scan", "key")):
+        if option in fault.options and (
+            not is_on_items(operations[operation]) or (operation, option) == ("Scan", "key")
+        ):
             raise FaultError(f"The option {option} does not apply to {operation}.")
 
 

@@ -1,4 +1,4 @@
-"""The bytes of HTTP responses, and of compressed requests. `http_connection` handles the connections."""
+"""The bytes of HTTP responses, and of compressed requests. `connection` handles the connections."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from trizone.router.http.messages import HttpRequest, HttpResponse
 
 REASONS = {
     200: b"OK",
+    201: b"Created",
     400: b"Bad Request",
     404: b"Not Found",
     413: b"Request Entity Too Large",
@@ -43,7 +44,7 @@ def encode(answer: HttpResponse, request: Mapping[bytes, bytes], preamble: bytes
         answer.request_id.encode(),
         crc32(body),
         len(body),
-        lines,
+        lines + answer.lines,
     )
     return head, body
 

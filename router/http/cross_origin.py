@@ -55,7 +55,7 @@ class CrossOrigin:
     def _may_get(self, request: HttpRequest) -> bool:
         """A browser names no origin in a GET of an image, or of the page's own host. Programs may use any host name."""
         headers = request.headers
-        if not request.target.startswith(b"/trizone/"):
+        if request.target.partition(b"?")[0] == b"/":
             return True
         if headers.get(b"sec-fetch-site") == b"cross-site":
             return False

@@ -1,18 +1,13 @@
-"""HTTP requests and responses as the server and the gateway exchange them, and the bodies of errors."""
+"""HTTP requests and responses as the server and the gateway exchange them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 import msgspec
-import orjson
 
-from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
-from trizone.dynamo.errors import ApiError
-from trizone.dynamo.throttling import ThrottledError
 from trizone.router.http.landing_page import is_browser, landing_page
-from trizone.router.tables.table_description import table_arn
 
 JSON = b"application/x-amz-json-1.0"
 HTML = b"text/html; charset=utf-8"
@@ -58,12 +53,13 @@ def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
 
 
 class HttpResponse(msgspec.Struct):
-    """An HTTP response."""
+    """An HTTP response. `lines` are further header lines, each with its CRLF."""
 
     status: int
     body: bytes
     request_id: str
     content_type: bytes = JSON
+    lines: bytes = b""
 
 
 NO_REPLY = HttpResponse(0, b"", "")
@@ -73,35 +69,8 @@ Respond: TypeAlias = Callable[[HttpResponse], None]
 Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
 
 
-_WITH_CAPITAL_MESSAGE = frozenset(
-    {
-        "AccessDeniedException",
-        "IdempotentParameterMismatchException",
-        "SerializationException",
-        "TransactionCanceledException",
-        "TransactionInProgressException",
-    }
-)
-
-
-def error_body(error: ApiError, region: str = "us-east-1", account_id: str = DEFAULT_ACCOUNT_ID) -> bytes:
-    """The JSON of an error. As on DynamoDB, the message's key is spelled differently for serialization errors and where
-    the service model says so.
-    """
-    body: dict[str, Any] = {"__type": error.qualified_type}
-    if error.message:
-        body["Message" if error.type in _WITH_CAPITAL_MESSAGE else "message"] = error.message
-    if error.reasons:
-        body["CancellationReasons"] = error.reasons
-    if error.item is not None:
-        body["Item"] = error.item
-    if isinstance(error, ThrottledError):
-        body |= error.reasons_member(table_arn(region, account_id, error.throttle.table))
-    return orjson.dumps(body)
-
-
 def plain_response(received: HttpRequest, request_id: str, console_url: str = "") -> HttpResponse:
-    """Handle methods other than POST: the health check, an empty body for a CORS preflight, or an error."""
+    """Answer a request that is for no API: the health check, an empty body for a CORS preflight, or an error."""
     if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
         if is_browser(received.headers):
             return HttpResponse(200, landing_page(received.headers, console_url), request_id, HTML)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final, TypeAlias
 
@@ -18,7 +18,7 @@ from trizone.router.http.bodies import inflate_request
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.http.fair_queue import FairQueue, Ticket
 from trizone.router.http.messages import NO_REPLY, Handle, HttpRequest, HttpResponse, Respond
-from trizone.router.http.request_weight import FEW_CALLS, flow_and_weight
+from trizone.router.http.request_weight import Weight, flow_and_weight
 
 REQUESTS_MAX: Final = 32
 """So many requests that go around the fair queue are handled at once, so that the nodes get work."""
@@ -43,7 +43,7 @@ class RequestQueue:
     """`calls()` is the number of calls to nodes in flight. A request waits for up to `wait_seconds`.
 
     `handle` gets every request once; those that cannot be served have `is_refused` set. `refused` counts them by
-    reason.
+    reason. `weights` are by X-Amz-Target.
     """
 
     def __init__(
@@ -53,6 +53,7 @@ class RequestQueue:
         calls: Callable[[], int],
         replies: UnsentReplies,
         *,
+        weights: Mapping[bytes, Weight],
         wait_seconds: float,
         body_max: int,
     ) -> None:
@@ -63,6 +64,8 @@ class RequestQueue:
         self._clock = clock
         self._calls = calls
         self._replies = replies
+        self._weights = weights
+        self._few_calls = {target for target, weight in weights.items() if weight.has_few_calls}
         self._wait_seconds = wait_seconds
         self._body_max = body_max
         self._requests: list[_Queued] = []
@@ -81,9 +84,9 @@ class RequestQueue:
         elif b"content-encoding" in headers and request.sent is None:
             self._enqueue(request, respond, "compressed", COMPRESSED_WEIGHT)
         elif len(request.body) > SMALL_BYTES or not (
-            (self._is_calm and headers.get(b"x-amz-target") in FEW_CALLS) or request.method != b"POST"
+            (self._is_calm and headers.get(b"x-amz-target") in self._few_calls) or request.method != b"POST"
         ):
-            self._enqueue(request, respond, *flow_and_weight(headers.get(b"x-amz-target", b""), request.body))
+            self._enqueue(request, respond, *self._weigh(request))
         else:
             if not requests:
                 asyncio.get_running_loop().call_soon(self._end_iteration)
@@ -115,6 +118,10 @@ class RequestQueue:
         self._start(request, respond)
 
     # --- the fair queue ---
+
+    def _weigh(self, request: HttpRequest) -> tuple[object, int]:
+        target = request.headers.get(b"x-amz-target", b"")
+        return flow_and_weight(target, self._weights.get(target) or Weight(), request.body)
 
     def _enqueue(self, request: HttpRequest, respond: Respond, flow: object, weight: int) -> None:
         size = len(request.body) + len(request.sent or b"") + sum(map(len, request.headers.values())) + REQUEST_BYTES
@@ -158,7 +165,7 @@ class RequestQueue:
 
     def _inflate(self, request: HttpRequest, respond: Respond) -> None:
         if (error := inflate_request(request, self._body_max)) is None:
-            self._enqueue(request, respond, *flow_and_weight(request.headers.get(b"x-amz-target", b""), request.body))
+            self._enqueue(request, respond, *self._weigh(request))
         else:
             request.leave_intake()
             respond(error)

@@ -20,41 +20,30 @@ SAMPLE_BYTES: Final = 64 << 10
 """Only the beginning of a larger body is counted, and only its two ends are searched for the table."""
 
 _TABLE = re.compile(rb'"TableName"\s{0,99}:\s{0,99}"([^"]{1,1024})')
-_FIRST_TABLE = re.compile(rb'"RequestItems"\s{0,99}:\s{0,99}\{\s{0,99}"([^"]{1,1024})')
-_STATEMENT_TABLE = re.compile(rb'(?i)(?:from|into|update)(?:\s|\\[nrt"]){1,99}([\w.-]{1,255})')
-_SHARD = re.compile(rb'"ShardIterator"\s{0,99}:\s{0,99}"([^"|]{1,1024})')
+FIRST_TABLE = re.compile(rb'"RequestItems"\s{0,99}:\s{0,99}\{\s{0,99}"([^"]{1,1024})')
+STATEMENT_TABLE = re.compile(rb'(?i)(?:from|into|update)(?:\s|\\[nrt"]){1,99}([\w.-]{1,255})')
+SHARD = re.compile(rb'"ShardIterator"\s{0,99}:\s{0,99}"([^"|]{1,1024})')
 
 
-class _Kind(NamedTuple):
+class Weight(NamedTuple):
+    """How an operation's requests are weighed. `table` finds the name of the flow, and `member` occurs once per member.
+
+    `has_few_calls`: a small body means few calls to nodes, and no reply that the router assembles.
+    """
+
     table: re.Pattern[bytes] = _TABLE
-    member: bytes = b""  # occurs once for each member
-    weight_min: int = WEIGHT_MIN
-    member_weight: int = MEMBER_WEIGHT
+    member: bytes = b""
+    minimum: int = WEIGHT_MIN
+    per_member: int = MEMBER_WEIGHT
+    has_few_calls: bool = False
 
 
-_DYNAMODB: Final = b"DynamoDB_20120810."
-_OTHER: Final = _Kind()
-_KINDS: Final = {
-    _DYNAMODB + b"Scan": _Kind(weight_min=4 * WEIGHT_MIN),
-    _DYNAMODB + b"BatchGetItem": _Kind(_FIRST_TABLE, b"}}", member_weight=MEMBER_WEIGHT // 4),
-    _DYNAMODB + b"BatchWriteItem": _Kind(_FIRST_TABLE, b'Request"', member_weight=MEMBER_WEIGHT // 4),
-    _DYNAMODB + b"TransactGetItems": _Kind(_TABLE, b'"TableName"'),
-    _DYNAMODB + b"TransactWriteItems": _Kind(_TABLE, b'"TableName"'),
-    _DYNAMODB + b"ExecuteStatement": _Kind(_STATEMENT_TABLE),
-    _DYNAMODB + b"BatchExecuteStatement": _Kind(_STATEMENT_TABLE, b'"Statement"'),
-    _DYNAMODB + b"ExecuteTransaction": _Kind(_STATEMENT_TABLE, b'"Statement"'),
-    b"DynamoDBStreams_20120810.GetRecords": _Kind(_SHARD, weight_min=4 * WEIGHT_MIN),
-}
-
-FEW_CALLS: Final = frozenset(
-    _DYNAMODB + name for name in b"GetItem PutItem UpdateItem DeleteItem Query TransactWriteItems".split()
-)
-"""The targets for which a small body means few calls to nodes, and no reply that the router assembles."""
+FEW_CALLS: Final = Weight(has_few_calls=True)
 
 
-def flow_and_weight(target: bytes, body: bytes) -> tuple[Hashable, int]:
+def flow_and_weight(target: bytes, weight: Weight, body: bytes) -> tuple[Hashable, int]:
     """The name of the request's flow, and its weight. Large bodies have a flow of their own, so small ones pass."""
-    table, member, weight_min, member_weight = _KINDS.get(target, _OTHER)
+    table, member, weight_min, member_weight, _ = weight
     size, sample = len(body), body[:SAMPLE_BYTES]
     found = table.search(sample)
     counted = VALUE_WEIGHT * sample.count(b"{")

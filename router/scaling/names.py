@@ -13,7 +13,6 @@ SERVICE: Final = "application-autoscaling"
 """The name in signatures, ARNs and policy actions."""
 PREFIX: Final = f"{SERVICE}:"
 """Starts the router's names of its operations, because DynamoDB has a TagResource too."""
-TARGET_PREFIX: Final = b"AnyScaleFrontendService."
 NAMESPACE: Final = "dynamodb"
 RESOURCE_ID: Final = re.compile(r"table/([a-zA-Z0-9_.-]{3,255})(?:/index/([a-zA-Z0-9_.-]{3,255}))?")
 ROLE: Final = "AWSServiceRoleForApplicationAutoScaling_DynamoDBTable"

@@ -9,14 +9,13 @@ from base64 import b64encode
 from collections.abc import Callable
 from contextlib import suppress
 from fractions import Fraction
-from typing import Any, cast
+from typing import Any
 
 import orjson
 
-from tests.support.fakes.gateway import HTTP_WORDS, NoNodes, Unchangeable, gateway
-from tests.support.fakes.router import ManualClock
+from tests.support.fakes.gateway import HTTP_WORDS, NoNodes, Unchangeable, gateway, gateway_of
 from tests.support.fakes.router_http import Client
-from trizone.cluster.runtime.random_source import SeededRandom
+from tests.support.operations import BUILT
 from trizone.dynamo import keys, number
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
@@ -24,12 +23,8 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.update import apply_update
 from trizone.dynamo.values import canonical_item, dump, load
-from trizone.router.apis.dynamodb import REGISTRY
-from trizone.router.gateway import Gateway
 from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.model import targets
 
-OPERATIONS = sorted(REGISTRY)
 ANSWER_SECONDS_MAX = 5
 
 _loop = asyncio.new_event_loop()
@@ -64,21 +59,14 @@ def json_request(data: bytes) -> None:
     """A body for an operation. The first byte says for which, and whether nodes answer."""
     if not data:
         return
-    operation, empty, body = OPERATIONS[data[0] % len(OPERATIONS)], data[0] >= 128, data[1:]
+    operation, empty, body = BUILT[data[0] % len(BUILT)], data[0] >= 128, data[1:]
     answer = _loop.run_until_complete(_answered(operation, body, empty))
     assert answer.status in (200, 400, 503), (operation, body, answer.body)
     assert isinstance(orjson.loads(answer.body), dict)
 
 
 async def _answered(operation: str, body: bytes, empty: bool) -> HttpResponse:
-    tested = Gateway(
-        targets=targets(),
-        registry=REGISTRY,
-        catalog=cast(Any, Unchangeable()),
-        executor=cast(Any, NoNodes(empty)),
-        clock=ManualClock(),
-        random=SeededRandom(1),
-    )
+    tested = gateway_of(catalog=Unchangeable(), executor=NoNodes(empty))
     answer: asyncio.Future[HttpResponse] = asyncio.get_running_loop().create_future()
     headers = {b"x-amz-target": b"DynamoDB_20120810." + operation.encode()}
     tested.handle(HttpRequest(b"POST", b"/", headers, body), answer.set_result)
@@ -228,7 +216,7 @@ def seeds(target: str) -> list[bytes]:
             head = b"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.Scan\r\nContent-Length: %d\r\n\r\n" % len(body)
             return [b"\x30" + head + body, *(b"\x05" + word for word in HTTP_WORDS)]
         case "json":
-            return [bytes([n]) + orjson.dumps(body) for n in range(len(OPERATIONS)) for body in _BODIES]
+            return [bytes([n]) + orjson.dumps(body) for n in range(len(BUILT)) for body in _BODIES]
         case "item":
             return [dump(item) for item in ITEMS] + [b'{"a":{"BS":["YQ=="]},"b":{"NS":["1e2","-0.5"]}}']
         case "expressions":

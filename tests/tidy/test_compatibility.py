@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
+from tests.support.operations import BUILT
 from tests.tidy.sources import ROOT
-from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.shapes.model import model
 
 PAGE = (ROOT / "docs/using/compatibility.md").read_text(encoding="utf-8")
@@ -21,7 +21,7 @@ def test_every_operation_is_listed_once() -> None:
 
 def test_the_states_are_those_of_the_registry() -> None:
     done = {name for name, state in ROW.findall(PAGE) if state == "done"}
-    assert done == set(REGISTRY)
+    assert done == set(BUILT)
 
 
 def test_the_counts_are_right() -> None:

@@ -76,7 +76,7 @@ PURE = {
     "autoadmin/catalog": "",
     "autoadmin/plans": "",
     "autoadmin/splits": "service",
-    "router/access": "credentials credentials_file guard policy_watch",
+    "router/access": "credentials credentials_file guard",
     "router/http": "connection request_queue server",
     "router/items": "",
     "router/partiql": "",

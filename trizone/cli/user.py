@@ -196,7 +196,7 @@ def _key_delete(arguments: argparse.Namespace) -> int:
 def _policy_put(arguments: argparse.Namespace) -> int:
     from trizone.client.users import settings_of
     from trizone.dynamo.user import with_policy
-    from trizone.router.access.policy_lint import policy_warnings
+    from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)
     code = _change(arguments, lambda user: with_policy(user, arguments.policy, document))

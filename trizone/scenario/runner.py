@@ -18,7 +18,7 @@ from trizone.errors import CommandError
 from trizone.faults import FaultError, Faults
 from trizone.in_process import Cluster
 from trizone.launcher.supervisor import how_it_ended
-from trizone.router.faults.matching import ITEM_OPERATIONS
+from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit, TableContent, audit
 from trizone.scenario.history import calls_of
@@ -74,7 +74,7 @@ class _FaultTimeline:
         self._ready = threading.Event()
 
     def before_request(self, operation: str) -> None:
-        if operation in ITEM_OPERATIONS:
+        if operation in DYNAMODB.specs and DYNAMODB.specs[operation].members:
             self._requested.set()
             self._ready.wait()
 

@@ -13,8 +13,12 @@ from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump
+from trizone.router.access.permissions import PARTIQL_ACTIONS, on_statements
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import consumed
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
+from trizone.router.items.members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of
 from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, write_of
 from trizone.router.partiql.parse import check_together, parse
@@ -238,3 +242,8 @@ def _shown(table: Table, units: _TableUnits, detail: str) -> dict[str, Any]:
     capacity = consumed(table, units.cost, detail)
     capacity["CapacityUnits"] += units.failed.total
     return capacity
+
+
+SPEC = OperationSpec(
+    plan, on_statements, "data", statement_items, "batch", PARTIQL_ACTIONS, Weight(STATEMENT_TABLE, b'"Statement"')
+)

@@ -16,8 +16,12 @@ from trizone.dynamo.expressions.request import check_together, compile_request
 from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
+from trizone.router.access.permissions import on_batch_get
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import body_of, consumed
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
+from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.replies import failure, retryable
@@ -178,3 +182,8 @@ def _body(body: dict[str, Any], tables: dict[str, Table], wanted: dict[str, _Wan
         shown = [consumed(table, wanted[name].cost, detail) for name, table in tables.items()]
         capacity = b',"ConsumedCapacity":' + orjson.dumps(shown)
     return body_of(b',"Responses":{%b}' % responses, b',"UnprocessedKeys":' + orjson.dumps(unprocessed), capacity)
+
+
+SPEC = OperationSpec(
+    plan, on_batch_get, "data", batch_items, "batch", weight=Weight(FIRST_TABLE, b"}}", per_member=MEMBER_WEIGHT // 4)
+)

@@ -19,8 +19,12 @@ from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
+from trizone.router.access.permissions import on_batch_write
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import body_of, collection, consumed
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
+from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.replies import failure, retryable
@@ -253,3 +257,13 @@ def _body(body: dict[str, Any], tables: dict[str, Table], written: dict[str, _Wr
         shown = [consumed(table, written[name].cost, detail) for name, table in tables.items()]
         members.append(b',"ConsumedCapacity":' + orjson.dumps(shown))
     return body_of(*members)
+
+
+SPEC = OperationSpec(
+    plan,
+    on_batch_write,
+    "data",
+    batch_items,
+    "batch",
+    weight=Weight(FIRST_TABLE, b'Request"', per_member=MEMBER_WEIGHT // 4),
+)

@@ -9,6 +9,8 @@ import orjson
 
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.dynamo.errors import validation
+from trizone.router.access.permissions import on_arn
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.transfers.lookup import find_job
@@ -31,3 +33,6 @@ def _cancelling(job: Job | None) -> Job:
     if job is None or not (job.running or job.cancelling):
         raise validation("Invalid Request: The bulk operation is not in progress")
     return msgspec.structs.replace(job, cancelling=True)
+
+
+SPEC = OperationSpec(plan, on_arn)

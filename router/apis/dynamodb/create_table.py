@@ -12,7 +12,9 @@ import orjson
 from trizone.dynamo.errors import validation
 from trizone.dynamo.java_order import in_hash_order
 from trizone.dynamo.table import KeySchema, Table, Throughput
+from trizone.router.access.permissions import on_new_table
 from trizone.router.access.resource_policies import check_policy, next_revision
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables import table_checks as checks
@@ -148,3 +150,6 @@ def _check_ceilings(body: dict[str, Any]) -> dict[str, int]:
     provisioned = "" if body.get("BillingMode") == "PAY_PER_REQUEST" else "table BillingMode is PROVISIONED."
     checks.check_on_demand_ceilings(ceilings, provisioned=provisioned, lowest=1)
     return ceilings
+
+
+SPEC = OperationSpec(plan, on_new_table)

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from trizone.cluster.archive.records import BACKUPS, Backup
 from trizone.dynamo.errors import ApiError, validation
 from trizone.formats.manifests import iso_time
+from trizone.router.access.permissions import on_arn
+from trizone.router.api import OperationSpec
 from trizone.router.backups.descriptions import describe_backup
 from trizone.router.backups.lookup import backup_not_found, find_backup, is_being_restored
 from trizone.router.context import RequestContext
@@ -39,3 +41,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return backup and replace(backup, deleted_by=backup.deleted_by or context.operation_id())
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_arn)

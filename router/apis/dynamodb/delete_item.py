@@ -11,8 +11,12 @@ from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
+from trizone.router.access.permissions import on_item
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.conditions import check_return_values, wire_condition
+from trizone.router.items.members import one_item
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Call, Plan, Single
 from trizone.router.replies import write_body
@@ -44,3 +48,6 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)
+
+
+SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS)

@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_arn
+from trizone.router.api import OperationSpec
 from trizone.router.backups.descriptions import describe_backup
 from trizone.router.backups.lookup import find_backup
 from trizone.router.context import RequestContext
@@ -20,3 +22,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps(describe_backup(body["BackupArn"], backup))
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_arn)

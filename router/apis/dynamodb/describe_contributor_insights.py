@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_insights
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.contributor_insights import description, find_index
@@ -20,3 +22,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps(description(table, find_index(table, body.get("IndexName")), context.clock.wall()))
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_insights)

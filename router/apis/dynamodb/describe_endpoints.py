@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_table
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Immediate, Plan
 
@@ -17,3 +19,6 @@ def plan(_body: dict[str, Any], context: RequestContext) -> Plan:
     address = context.host or f"dynamodb.{context.region}.amazonaws.com"
     endpoint = {"Address": address, "CachePeriodInMinutes": CACHE_PERIOD_MINUTES}
     return Immediate(orjson.dumps({"Endpoints": [endpoint]}))
+
+
+SPEC = OperationSpec(plan, on_table, "data")

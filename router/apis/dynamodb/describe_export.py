@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_arn
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.transfers.descriptions import describe_export
@@ -21,3 +23,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"ExportDescription": describe_export(job)})
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_arn)

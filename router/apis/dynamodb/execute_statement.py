@@ -6,7 +6,11 @@ from typing import Any
 
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
+from trizone.router.access.permissions import PARTIQL_ACTIONS, on_statement
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
+from trizone.router.items.members import statement_items
 from trizone.router.items.statement_reads import plan_read
 from trizone.router.items.statement_writes import EXISTS_ALONE, plan_write
 from trizone.router.items.tables import with_table
@@ -29,3 +33,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return plan_write(statement, values, body, table, context)
 
     return with_table(context, statement.source.table, for_table)
+
+
+SPEC = OperationSpec(
+    plan, on_statement, "data", statement_items, actions=PARTIQL_ACTIONS, weight=Weight(STATEMENT_TABLE)
+)

@@ -10,6 +10,8 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
+from trizone.router.access.permissions import on_export
+from trizone.router.api import OperationSpec
 from trizone.router.backups.times import export_source
 from trizone.router.context import RequestContext
 from trizone.router.items.selection import wire_query
@@ -76,3 +78,6 @@ def _selection(body: dict[str, Any], table: Table, context: RequestContext) -> b
         query.start, query.end = find_target(table, {}, compiled, context.catalog.topology).bounds(compiled)
         check_filter_keys(compiled, table.keys)
     return query.SerializeToString()
+
+
+SPEC = OperationSpec(plan, on_export)

@@ -12,8 +12,12 @@ from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
+from trizone.router.access.permissions import on_item
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import body_of, consumed_member
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FEW_CALLS
+from trizone.router.items.members import one_item
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Call, Plan, Single
 from trizone.router.replies import failure
@@ -51,3 +55,6 @@ def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes
         b',"Item":' + item if item else b"",
         consumed_member(table, cost, body["ReturnConsumedCapacity"]),
     )
+
+
+SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS)

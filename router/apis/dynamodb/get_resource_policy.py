@@ -7,6 +7,8 @@ from typing import Any
 import orjson
 
 from trizone.router.access import resource_policies as policies
+from trizone.router.access.permissions import on_resource
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.attachments import attachments_of
@@ -25,3 +27,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"Policy": attached.resource_policy, "RevisionId": revision})
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_resource)

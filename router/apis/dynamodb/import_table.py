@@ -8,6 +8,8 @@ import msgspec
 import orjson
 
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
+from trizone.router.access.permissions import on_import
+from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.create_table import table_of
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
@@ -44,3 +46,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 def _identity(request: dict[str, Any]) -> dict[str, Any]:
     """DynamoDB ignores the key prefix when it compares two requests with one token."""
     return {**request, "S3BucketSource": request["S3BucketSource"]["S3Bucket"]}
+
+
+SPEC = OperationSpec(plan, on_import)

@@ -9,6 +9,8 @@ import orjson
 from trizone.cluster.archive.records import BACKUPS
 from trizone.dynamo.errors import validation
 from trizone.formats.manifests import iso_time
+from trizone.router.access.permissions import on_backups
+from trizone.router.api import OperationSpec
 from trizone.router.backups.descriptions import backup_summary, backup_type
 from trizone.router.backups.lookup import BACKUP_ARN, backup_arn
 from trizone.router.backups.times import LAST_TIME
@@ -74,3 +76,6 @@ def _start(arn: str, table: str, context: RequestContext) -> str:
     else:
         return parts["id"]
     raise validation(f"Invalid Request: The supplied ExclusiveStartBackupArn {problem}")
+
+
+SPEC = OperationSpec(plan, on_backups)

@@ -7,6 +7,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_all_tables
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Immediate, Plan
 
@@ -23,3 +25,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     if page and start + len(page) < len(names):
         answer["LastEvaluatedTableName"] = page[-1]
     return Immediate(orjson.dumps(answer))
+
+
+SPEC = OperationSpec(plan, on_all_tables)

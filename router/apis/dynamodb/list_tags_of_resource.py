@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_resource
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.attachments import attachments_of
@@ -23,3 +25,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"Tags": as_listed(attachments_of(table, body["ResourceArn"]).tags)})
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_resource)

@@ -14,8 +14,12 @@ from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump
+from trizone.router.access.permissions import on_item
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.conditions import check_return_values, wire_condition
+from trizone.router.items.members import one_item
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Call, Plan, Single
 from trizone.router.replies import write_body
@@ -56,3 +60,6 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return Single(call, lambda reply: write_body(reply, body, table, item))
 
     return with_table(context, body["TableName"], for_table)
+
+
+SPEC = OperationSpec(plan, on_item, "data", one_item, weight=FEW_CALLS)

@@ -8,6 +8,8 @@ import orjson
 
 from trizone.dynamo.table import Table
 from trizone.router.access import resource_policies as policies
+from trizone.router.access.permissions import on_resource
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.attachments import attachments_of
@@ -28,3 +30,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"RevisionId": policies.revision(attachments_of(changed, body["ResourceArn"]))})
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_resource)

@@ -10,7 +10,11 @@ from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
+from trizone.router.access.permissions import on_rows
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import FEW_CALLS
+from trizone.router.items.members import row_range
 from trizone.router.items.selection import check_select, wire_query
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Plan, Single, Work
@@ -81,3 +85,6 @@ async def _across_partitions(
     await read_range(context, target.rows, query, page)
     page.end_in(keys)
     return page.body(body, target)
+
+
+SPEC = OperationSpec(plan, on_rows, "data", row_range, weight=FEW_CALLS)

@@ -6,6 +6,8 @@ import asyncio
 from typing import Any
 
 from trizone.dynamo.errors import ApiError
+from trizone.router.access.permissions import on_restore
+from trizone.router.api import OperationSpec
 from trizone.router.backups.lookup import BACKUP_ARN, backup_not_found, find_backup
 from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
@@ -38,3 +40,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return await start_restore(body, backup.table, backup.source, backup.created, context, arn)
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_restore)

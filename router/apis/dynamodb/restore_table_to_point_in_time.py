@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.dynamo.errors import validation
+from trizone.router.access.permissions import on_restore
+from trizone.router.api import OperationSpec
 from trizone.router.backups.other_regions import OtherRegion
 from trizone.router.backups.restores import start_restore
 from trizone.router.backups.times import restore_source
@@ -62,3 +64,6 @@ def _check_time_members(body: dict[str, Any]) -> None:
         raise validation(
             "Invalid Request: Either one of RestoreDateTime or UseLatestRestorableTime must be specified, but not both"
         )
+
+
+SPEC = OperationSpec(plan, on_restore)

@@ -9,7 +9,11 @@ from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import Table
+from trizone.router.access.permissions import on_rows
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import WEIGHT_MIN, Weight
+from trizone.router.items.members import row_range
 from trizone.router.items.selection import check_select, wire_query
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Plan, Work
@@ -48,3 +52,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return Work(run)
 
     return with_table(context, body["TableName"], for_table)
+
+
+SPEC = OperationSpec(plan, on_rows, "data", row_range, weight=Weight(minimum=4 * WEIGHT_MIN))

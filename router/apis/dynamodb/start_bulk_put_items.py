@@ -7,6 +7,8 @@ from typing import Any
 import orjson
 
 from trizone.dynamo.errors import token_mismatch
+from trizone.router.access.permissions import on_bulk_put
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.table_lookup import check_idle, find_table
@@ -33,3 +35,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"BulkOperationDescription": describe_bulk_put(job)})
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_bulk_put)

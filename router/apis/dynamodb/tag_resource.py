@@ -6,6 +6,8 @@ from typing import Any
 
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
+from trizone.router.access.permissions import on_resource
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.attachments import attachments_of, with_attachments
@@ -29,3 +31,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return b""
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_resource)

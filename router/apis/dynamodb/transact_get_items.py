@@ -13,8 +13,12 @@ from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.keys import row_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item
+from trizone.router.access.permissions import on_transaction
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import body_of
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import Weight
+from trizone.router.items.members import transaction_items
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
@@ -88,3 +92,8 @@ def _body(body: dict[str, Any], reads: Sequence[Read], items: Sequence[storage_p
     return body_of(
         read_capacity(reads, sizes, body.get("ReturnConsumedCapacity")), b',"Responses":[%b]' % b",".join(shown)
     )
+
+
+SPEC = OperationSpec(
+    plan, on_transaction, "data", transaction_items, "transaction", ("GetItem",), Weight(member=b'"TableName"')
+)

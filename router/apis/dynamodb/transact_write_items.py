@@ -19,9 +19,13 @@ from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, update
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, dump
+from trizone.router.access.permissions import on_transaction
+from trizone.router.api import OperationSpec
 from trizone.router.consumed import body_of
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import Weight
 from trizone.router.items.conditions import wire_condition, wire_update
+from trizone.router.items.members import transaction_items
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
@@ -175,3 +179,14 @@ def _assigned(compiled: Compiled) -> Item:
 
 def _condition(action: _Action) -> storage_pb2.Condition | None:
     return wire_condition(action.compiled, action.parameters)
+
+
+SPEC = OperationSpec(
+    plan,
+    on_transaction,
+    "data",
+    transaction_items,
+    "transaction",
+    actions=("PutItem", "UpdateItem", "DeleteItem", "ConditionCheckItem"),
+    weight=Weight(member=b'"TableName"', has_few_calls=True),
+)

@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_insights
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.contributor_insights import find_index, summary, with_insights
@@ -24,3 +26,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps(summary(table, find_index(table, body.get("IndexName")), now))
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_insights)

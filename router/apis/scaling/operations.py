@@ -1,19 +1,24 @@
-"""The implemented operations of Application Auto Scaling."""
+"""The API of Application Auto Scaling: its implemented operations, and their permissions."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 
 import orjson
 
+from trizone.router.access.permissions import AccessRequest, Arns
+from trizone.router.api import Api, OperationSpec
 from trizone.router.apis.scaling import changes, listings
 from trizone.router.apis.scaling.listings import Body
 from trizone.router.context import RequestContext
-from trizone.router.gateway import Operation
+from trizone.router.json_protocol import JsonProtocol
 from trizone.router.plan import Plan, Work
-from trizone.router.scaling.names import PREFIX
+from trizone.router.scaling.names import PREFIX, RESOURCE_ID, SERVICE, target_arn
+from trizone.router.shapes.model import model
+from trizone.router.shapes.validation import compile_service
 
+_TARGET = "AnyScaleFrontendService"
 _HANDLERS = {
     "DeleteScalingPolicy": changes.delete_policy,
     "DeregisterScalableTarget": changes.deregister_target,
@@ -36,4 +41,25 @@ def _plan(handler: Callable[[Body, RequestContext], Awaitable[Body]], body: Body
     return Work(run)
 
 
-SCALING_REGISTRY: dict[str, Operation] = {PREFIX + name: partial(_plan, each) for name, each in _HANDLERS.items()}
+def _permissions(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
+    """A target changes its table's capacity, so registering one also needs the permission to do that."""
+    if action.startswith(f"{PREFIX}Describe"):
+        yield AccessRequest(action, "*")
+    elif "ResourceARN" in body:
+        yield AccessRequest(action, body["ResourceARN"])
+    else:
+        arn = target_arn(arns.region, arns.account_id, body["ResourceId"], body["ScalableDimension"])
+        yield AccessRequest(action, arn)
+        if body.get("Tags"):
+            yield AccessRequest(f"{PREFIX}TagResource", arn)
+        resource = RESOURCE_ID.fullmatch(body["ResourceId"])
+        if resource is not None and action == f"{PREFIX}RegisterScalableTarget":
+            yield AccessRequest("dynamodb:UpdateTable", arns.table(resource[1]), resource[1])
+
+
+SCALING = Api(
+    SERVICE,
+    JsonProtocol(_TARGET),
+    compile_service(model(__package__)["services"][_TARGET], PREFIX),
+    {name: OperationSpec(partial(_plan, handler), _permissions) for name, handler in _HANDLERS.items()},
+)

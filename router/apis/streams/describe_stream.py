@@ -12,6 +12,8 @@ from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table, TableStream
+from trizone.router.access.permissions import on_stream
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.streams.identifiers import RecordPosition, find_stream, sequence_number, shard_start, stream_arn
@@ -101,3 +103,6 @@ def _described(shard: storage_pb2.StreamShard, stream: TableStream, partition: P
             stream, partition.parent if shard.first == first else partition.id, shard.parent
         )
     return described
+
+
+SPEC = OperationSpec(plan, on_stream)

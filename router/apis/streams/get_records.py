@@ -8,7 +8,10 @@ import orjson
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found
+from trizone.router.access.permissions import on_stream
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
+from trizone.router.http.request_weight import SHARD, WEIGHT_MIN, Weight
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.streams.identifiers import (
     GET_RECORDS_BYTES_MAX,
@@ -57,3 +60,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps(answer)
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_stream, "data", weight=Weight(SHARD, minimum=4 * WEIGHT_MIN))

@@ -8,6 +8,8 @@ import orjson
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
+from trizone.router.access.permissions import on_stream
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.streams.identifiers import (
@@ -81,3 +83,6 @@ def _at_sequence(sequence: str, reply: storage_pb2.StreamReply, *, after: bool) 
     if place.position <= reply.trimmed:
         raise trimmed_data()
     return place._replace(number=place.number + 1) if after else place
+
+
+SPEC = OperationSpec(plan, on_stream, "data")

@@ -6,6 +6,8 @@ from typing import Any
 
 import orjson
 
+from trizone.router.access.permissions import on_streams
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.streams.identifiers import parse_stream_arn, readable_streams, stream_arn
@@ -42,3 +44,6 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps(answer)
 
     return Work(run)
+
+
+SPEC = OperationSpec(plan, on_streams)

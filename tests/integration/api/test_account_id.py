@@ -6,6 +6,7 @@ import pytest
 
 from tests.integration.api.streams import all_records, create, failure, key
 from tests.integration.threaded_services import ThreadedServices, client_of
+from tests.support.operations import OPERATIONS
 from tests.support.samples.access import HERE, topology
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
@@ -44,7 +45,7 @@ def test_users_are_judged_in_the_account_that_is_set():
     def list_tables(account):
         user = User("app", 0.0, policies={"all": policy(arn(account, "*"))})
         found = Credentials(dict, None, [KnownKey(user, "key", "secret")], float, NEW).find("key", "")
-        check_access(found.account, "ListTables", {}, topology(), HERE, "us-east-1")
+        check_access(found.account, OPERATIONS["ListTables"], {}, topology(), HERE, "us-east-1")
 
     list_tables(NEW)
     with pytest.raises(ApiError, match=f"arn:aws:iam::{NEW}:user/app is not authorized"):

@@ -6,9 +6,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.regions.linked import Regions, until
+from tests.support.operations import asks_of
 from trizone import Cluster
-from trizone.router.access.permissions import asks_of
-from trizone.router.access.policy_lint import policy_warnings
+from trizone.router.admin.policy_lint import policy_warnings
 
 EAST, WEST = "us-east-1", "eu-west-1"
 CONFIGURATION = "TargetTrackingScalingPolicyConfiguration"

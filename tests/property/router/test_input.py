@@ -10,8 +10,9 @@ from hypothesis import strategies as st
 
 from tests.support.fakes.gateway import HTTP_WORDS, gateway
 from tests.support.fakes.router_http import Client, post
+from tests.support.operations import TARGETS
 from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.model import model, targets
+from trizone.router.shapes.model import model
 
 KNOWN = sorted(
     {
@@ -64,7 +65,7 @@ def answered(target: bytes, body: bytes) -> HttpResponse:
     return answer
 
 
-@given(st.sampled_from(sorted(targets())), json_values)
+@given(st.sampled_from(TARGETS), json_values)
 @settings(max_examples=400, deadline=None)
 def test_any_json(target: bytes, body: Any) -> None:
     answer = answered(target, orjson.dumps(body, option=orjson.OPT_NON_STR_KEYS) if _fits(body) else b"{")
@@ -72,7 +73,7 @@ def test_any_json(target: bytes, body: Any) -> None:
     assert isinstance(orjson.loads(answer.body), dict)
 
 
-@given(st.sampled_from(sorted(targets())), json_objects)
+@given(st.sampled_from(TARGETS), json_objects)
 @settings(max_examples=800, deadline=None)
 def test_any_members(target: bytes, body: dict[str, Any]) -> None:
     answer = answered(target, orjson.dumps(body) if _fits(body) else b"{")
@@ -82,7 +83,7 @@ def test_any_members(target: bytes, body: dict[str, Any]) -> None:
         assert error["__type"].endswith(("#ValidationException", "#SerializationException"))
 
 
-@given(st.sampled_from(sorted(targets())), st.binary(max_size=40))
+@given(st.sampled_from(TARGETS), st.binary(max_size=40))
 @settings(max_examples=200, deadline=None)
 def test_any_body(target: bytes, body: bytes) -> None:
     assert answered(target, body).status in (200, 400)

@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from functools import cache
-from typing import Any, cast
+from typing import Any
 
 import orjson
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.support.fakes.gateway import NoNodes, Unchangeable
-from tests.support.fakes.router import ManualClock
+from tests.support.fakes.gateway import NoNodes, Unchangeable, gateway_of
 from tests.support.fakes.router_plans import TABLES
-from trizone.cluster.runtime.random_source import SeededRandom
-from trizone.router.apis.dynamodb import REGISTRY
-from trizone.router.gateway import Gateway
+from tests.support.operations import BUILT
 from trizone.router.http.messages import HttpRequest, HttpResponse
-from trizone.router.shapes.model import model, targets
+from trizone.router.shapes.model import model
 
 SERVICES = model()["services"]
 # Where both services name a shape alike, DynamoDB's is as good: requests only have to be almost right.
@@ -116,23 +113,14 @@ def bodies_of(name: str) -> st.SearchStrategy[Any]:
 
 async def answered(operation: str, body: Any, empty: bool) -> HttpResponse:
     """The answer to a request."""
-    gateway = Gateway(
-        targets=targets(),
-        registry=REGISTRY,
-        catalog=cast(Any, Unchangeable()),
-        executor=cast(Any, NoNodes(empty)),
-        clock=ManualClock(),
-        random=SeededRandom(1),
-    )
+    gateway = gateway_of(catalog=Unchangeable(), executor=NoNodes(empty))
     answer: asyncio.Future[HttpResponse] = asyncio.get_running_loop().create_future()
     headers = {b"x-amz-target": f"{TARGETS[operation]}.{operation}".encode()}
     gateway.handle(HttpRequest(b"POST", b"/", headers, orjson.dumps(body)), answer.set_result)
     return await asyncio.wait_for(answer, 5)
 
 
-requests = st.sampled_from(sorted(REGISTRY)).flatmap(
-    lambda operation: st.tuples(st.just(operation), bodies_of(INPUTS[operation]))
-)
+requests = st.sampled_from(BUILT).flatmap(lambda operation: st.tuples(st.just(operation), bodies_of(INPUTS[operation])))
 
 
 @given(requests, st.booleans())

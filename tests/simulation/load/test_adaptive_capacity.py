@@ -16,7 +16,7 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.catalog.splits import split_summary
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.dynamo.keys import partition_hash
-from trizone.router.gateway import HttpRequest
+from trizone.router.http.messages import HttpRequest
 
 RATE = 10
 

@@ -16,7 +16,7 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import make_table, started
 from tests.simulation.workloads.items import TABLE, row_of, table_definition
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.router.gateway import HttpRequest
+from trizone.router.http.messages import HttpRequest
 from trizone.router.transactions.coordinator import Coordinator
 
 KEYS = [{"k": {"S": "shelf"}, "s": {"S": place}} for place in "abc"]

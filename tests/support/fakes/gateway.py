@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, cast
+from typing import Any
+
+from msgspec.structs import replace
 
 from tests.support.fakes.router import ManualClock
 from tests.support.fakes.router_plans import PlanCatalog
 from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
+from trizone.router.access.permissions import on_table
+from trizone.router.api import OperationSpec
+from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.router.apis.registry import APIS
+from trizone.router.apis.streams import STREAMS
 from trizone.router.context import RequestContext
 from trizone.router.gateway import Gateway
 from trizone.router.plan import Call, Immediate, Plan
-from trizone.router.shapes.model import targets
 
-OPERATIONS = sorted(shape.operation for shape in targets().values())
 HTTP_WORDS = [
     b"POST / HTTP/1.1\r\n",
     b"GET / HTTP/1.0\r\n",
@@ -42,14 +47,17 @@ def gateway() -> Gateway:
     def nothing(_body: dict[str, Any], _context: RequestContext) -> Plan:
         return Immediate(b"{}")
 
-    return Gateway(
-        targets=targets(),
-        registry=dict.fromkeys(OPERATIONS, nothing),
-        catalog=cast(Any, None),
-        executor=cast(Any, None),
-        clock=ManualClock(),
-        random=SeededRandom(1),
-    )
+    return gateway_of([with_plans(api, dict.fromkeys(api.shapes, nothing)) for api in (DYNAMODB, STREAMS)])
+
+
+def with_plans(api, plans):
+    """The API with only these operations, by name."""
+    return replace(api, specs={name: OperationSpec(plan, on_table) for name, plan in plans.items()})
+
+
+def gateway_of(apis=APIS, *, observer=None, **context) -> Gateway:
+    parts = {"catalog": None, "executor": None, "clock": ManualClock(), "random": SeededRandom(1)}
+    return Gateway(apis, RequestContext(**parts | context), observer=observer)
 
 
 class NoNodes:

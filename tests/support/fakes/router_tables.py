@@ -9,6 +9,7 @@ import orjson
 import pytest
 
 from tests.support.fakes.router import CLUSTER, MIDDLE, ONES, ZERO, ManualClock, partition, table
+from tests.support.operations import OPERATIONS
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
@@ -16,7 +17,6 @@ from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
-from trizone.router.apis.dynamodb import REGISTRY
 from trizone.router.catalog import table_name
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, carry_out
@@ -123,7 +123,7 @@ def context(catalog: Catalog, executor: Executor | None = None) -> RequestContex
 async def ask(operation: str, body: dict[str, Any], catalog: Catalog, executor: Executor | None = None) -> Any:
     """The answer's body."""
     asked = context(catalog, executor)
-    return orjson.loads(await carry_out(REGISTRY[operation](body, asked), asked.executor) or b"{}")
+    return orjson.loads(await carry_out(OPERATIONS[operation].spec.plan(body, asked), asked.executor) or b"{}")
 
 
 async def error(operation: str, body: dict[str, Any], *tables: Table) -> ApiError:

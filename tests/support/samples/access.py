@@ -8,6 +8,7 @@ from typing import Any
 import orjson
 
 from tests.support.fakes.router import table
+from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.dynamo.errors import ApiError
@@ -47,7 +48,7 @@ def account(*statements: Mapping[str, Any], admin: bool = False) -> Account:
 
 
 def check(who: Account, operation: str, body: dict[str, Any], view: Topology | None = None, **how: Any) -> None:
-    check_access(who, operation, body, view or topology(), HERE, "us-east-1", **how)
+    check_access(who, OPERATIONS[operation], body, view or topology(), HERE, "us-east-1", **how)
 
 
 def may(who: Account, operation: str, body: dict[str, Any], view: Topology | None = None) -> bool:

@@ -11,16 +11,19 @@ from typing import Any, cast
 import orjson
 import pytest
 
+from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
 from trizone.cluster.runtime.random_source import SeededRandom
+from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation
 from trizone.dynamo.table import Table
+from trizone.router.api import Planner
+from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.router.apis.streams import STREAMS
 from trizone.router.context import RequestContext
-from trizone.router.gateway import Gateway, Operation
 from trizone.router.plan import Call, Immediate, Plan, Single, StalePlanError, Work
-from trizone.router.shapes.model import targets
 
 SCAN = b'{"TableName":"abc"}'
 AUTHORIZATION = (
@@ -56,17 +59,14 @@ class Counted:
 class Front:
     """A client's connection to a gateway with one operation, Scan."""
 
-    def __init__(self, scan: Operation, **settings: Any) -> None:
+    def __init__(self, scan: Planner, **settings: Any) -> None:
         self.executor = Executor()
         self.counted = Counted()
         self.clock = ManualClock()
-        self.gateway = Gateway(
-            targets=targets(),
-            registry={"Scan": scan},
-            catalog=cast(Any, None),
-            executor=cast(Any, self.executor),
+        self.gateway = gateway_of(
+            [with_plans(DYNAMODB, {"Scan": scan}), with_plans(STREAMS, {})],
+            executor=self.executor,
             clock=self.clock,
-            random=SeededRandom(1),
             observer=self.counted,
             **settings,
         )
@@ -82,21 +82,21 @@ def empty(_body: dict[str, Any], _context: RequestContext) -> Plan:
     return Immediate(b"{}")
 
 
-def refuse(error: BaseException) -> Operation:
+def refuse(error: BaseException) -> Planner:
     def plan(_body: dict[str, Any], _context: RequestContext) -> Plan:
         raise error
 
     return plan
 
 
-def single(reply: Callable[[storage_pb2.Reply], bytes], made: Table | None = None) -> Operation:
+def single(reply: Callable[[storage_pb2.Reply], bytes], made: Table | None = None) -> Planner:
     def plan(_body: dict[str, Any], _context: RequestContext) -> Plan:
         return Single(Call(made or table(), bytes(16), storage_pb2.Get()), reply)
 
     return plan
 
 
-def work(run: Callable[[], Any]) -> Operation:
+def work(run: Callable[[], Any]) -> Planner:
     return lambda _body, _context: Work(run)
 
 
@@ -119,7 +119,7 @@ def test_a5_a_body_of_ten_megabytes() -> None:
 
 
 @pytest.mark.parametrize("plan", [empty, refuse(validation("no"))])
-def test_a9_the_content_type_is_that_of_the_protocol(plan: Operation) -> None:
+def test_a9_the_content_type_is_that_of_the_protocol(plan: Planner) -> None:
     assert Front(plan).send().headers["content-type"] == "application/x-amz-json-1.0"
 
 
@@ -385,7 +385,7 @@ def test_without_invocation_id_it_is_the_requests_own_and_stays() -> None:
 
 
 def test_a_slow_request_is_told_of_with_where_its_time_went(caplog: pytest.LogCaptureFixture) -> None:
-    front = Front(single(lambda _: b"{}"), slow_seconds=1.0)
+    front = Front(single(lambda _: b"{}"), settings=RouterSettings(cluster_id="any", slow_request_seconds=1.0))
     for seconds, node_ms in ((0.9, 0), (2.5, 1_500)):
         front.client.send(post(SCAN, "1.1", X_Amz_Target="DynamoDB_20120810.Scan"))
         front.clock.now += seconds

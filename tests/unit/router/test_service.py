@@ -11,42 +11,23 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
 from tests.support.fakes.router import CLUSTER
-from trizone.cluster.catalog.convert import update_to_wire
-from trizone.cluster.catalog.topology import CatalogUpdate
-from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
-from trizone.cluster.net.transport import Handlers, Stream
+from tests.unit.router.empty_admin import EmptyAutoAdmin
+from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
-from trizone.cluster.wire import admin_pb2
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 
 LIST = b"POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: DynamoDB_20120810.ListTables\r\nContent-Length: 2\r\n\r\n{}"
 
 
-class AutoAdmin:
-    """Tells watchers of an empty catalog once `open` is set."""
-
-    def __init__(self) -> None:
-        self.open = asyncio.Event()
-        self.watchers: list[str] = []
-        self.network = MemoryNetwork()
-        self.address = self.network.listen("auto-admin:1", Handlers(streams={"Admin/Watch": self._watch})).address
-
-    async def _watch(self, stream: Stream) -> None:
-        while (message := await stream.receive()) is not None:
-            self.watchers.append(admin_pb2.WatchRequest.FromString(message).router.address)
-            await self.open.wait()
-            await stream.send(update_to_wire(CatalogUpdate(CLUSTER, 1, 0, 1)).SerializeToString())
-
-
 @pytest.fixture
-async def auto_admin() -> AutoAdmin:
-    return AutoAdmin()
+async def auto_admin() -> EmptyAutoAdmin:
+    return EmptyAutoAdmin()
 
 
-def router_of(auto_admin: AutoAdmin, **settings: Any) -> Router:
+def router_of(auto_admin: EmptyAutoAdmin, **settings: Any) -> Router:
     """A router that has not started."""
     own = RouterSettings(
         **{"cluster_id": CLUSTER, "listen": "127.0.0.1:0", "auto_admins": (auto_admin.address,), **settings}
@@ -75,7 +56,7 @@ async def until(true: Callable[[], bool]) -> None:
             await asyncio.sleep(0)
 
 
-async def test_it_serves_once_it_has_a_catalog(auto_admin: AutoAdmin) -> None:
+async def test_it_serves_once_it_has_a_catalog(auto_admin: EmptyAutoAdmin) -> None:
     router = router_of(auto_admin)
     starting = asyncio.create_task(router.start(shared=False))
     await until(lambda: bool(auto_admin.watchers))
@@ -92,7 +73,7 @@ async def test_it_serves_once_it_has_a_catalog(auto_admin: AutoAdmin) -> None:
     await router.stop()
 
 
-async def test_two_routers_share_a_port_and_have_one_each(auto_admin: AutoAdmin) -> None:
+async def test_two_routers_share_a_port_and_have_one_each(auto_admin: EmptyAutoAdmin) -> None:
     auto_admin.open.set()
     first = router_of(auto_admin)
     await first.start()
@@ -117,7 +98,7 @@ async def test_two_routers_share_a_port_and_have_one_each(auto_admin: AutoAdmin)
     ],
 )
 async def test_pages_may_call_if_settings_say_so(
-    auto_admin: AutoAdmin, settings: dict[str, Any], allowed: bytes
+    auto_admin: EmptyAutoAdmin, settings: dict[str, Any], allowed: bytes
 ) -> None:
     auto_admin.open.set()
     router = router_of(auto_admin, **settings)
@@ -128,7 +109,7 @@ async def test_pages_may_call_if_settings_say_so(
     await router.stop()
 
 
-async def test_a_taken_port_is_told_before_there_is_a_catalog(auto_admin: AutoAdmin) -> None:
+async def test_a_taken_port_is_told_before_there_is_a_catalog(auto_admin: EmptyAutoAdmin) -> None:
     auto_admin.open.set()
     first = router_of(auto_admin)
     await first.start(shared=False)
@@ -140,12 +121,12 @@ async def test_a_taken_port_is_told_before_there_is_a_catalog(auto_admin: AutoAd
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:1", "192.0.2.1:1", "example.com:1"])
-async def test_only_loopback_is_served(auto_admin: AutoAdmin, listen: str) -> None:
+async def test_only_loopback_is_served(auto_admin: EmptyAutoAdmin, listen: str) -> None:
     with pytest.raises(ListenError, match="loopback"):
         await router_of(auto_admin, listen=listen).start()
 
 
-async def test_stop_finishes_what_is_under_way(auto_admin: AutoAdmin) -> None:
+async def test_stop_finishes_what_is_under_way(auto_admin: EmptyAutoAdmin) -> None:
     auto_admin.open.set()
     router = router_of(auto_admin)
     await router.start(shared=False)
@@ -165,7 +146,7 @@ async def test_stop_finishes_what_is_under_way(auto_admin: AutoAdmin) -> None:
         each.close()
 
 
-async def test_what_it_counts(auto_admin: AutoAdmin) -> None:
+async def test_what_it_counts(auto_admin: EmptyAutoAdmin) -> None:
     auto_admin.open.set()
     router = router_of(auto_admin)
     registry = CollectorRegistry()

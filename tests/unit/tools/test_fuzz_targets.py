@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.fuzz import targets
 from trizone.dynamo import keys
-from trizone.router.apis.dynamodb import REGISTRY
+from trizone.router.apis.dynamodb import DYNAMODB
 
 
 @pytest.mark.parametrize("target", targets.TARGETS)
@@ -26,7 +27,7 @@ def test_an_unexpected_exception_is_noticed(monkeypatch: pytest.MonkeyPatch) -> 
     def broken(*_: object) -> None:
         raise ValueError
 
-    monkeypatch.setitem(REGISTRY, "ListTables", broken)
-    number = targets.OPERATIONS.index("ListTables")
+    monkeypatch.setitem(DYNAMODB.specs, "ListTables", replace(DYNAMODB.specs["ListTables"], plan=broken))
+    number = targets.BUILT.index("ListTables")
     with pytest.raises(AssertionError):
         targets.json_request(bytes([number]) + b"{}")

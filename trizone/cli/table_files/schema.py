@@ -12,7 +12,7 @@ from trizone.cluster.runtime.text_files import decode_text
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, Table
 from trizone.errors import CommandError
-from trizone.router.shapes.model import targets
+from trizone.router.shapes.model import shapes
 from trizone.router.tables.index_definitions import index_of
 
 SCHEMA_FILE: Final = "table.json"
@@ -71,7 +71,7 @@ def schema_of(content: dict[str, Any]) -> Schema:
     # AWS adds tags such as aws:cloudformation:stack-id, which no client may set.
     if tags := [tag for tag in request.pop("Tags", ()) if not tag["Key"].startswith("aws:")]:
         request["Tags"] = tags
-    targets()[b"DynamoDB_20120810.CreateTable"].validate({"TableName": "any", **request})
+    shapes()["CreateTable"].validate({"TableName": "any", **request})
     ttl = given.get("TimeToLiveDescription", {})
     schema = Schema(request, ttl["AttributeName"] if ttl.get("TimeToLiveStatus") in ("ENABLED", "ENABLING") else "")
     table = schema.table

@@ -39,9 +39,9 @@ def test_recording_stops_when_nobody_polls():
 
 def test_clients_cannot_fill_the_log_or_the_labels_with_names(caplog):
     operations = UnsupportedOperations()
-    for name in (b"", b"A\x1b[2J", b"A\n", b"A" * 65, b"\xff"):
-        assert operations.unknown(b"DynamoDB_20120810." + name) == ""
-    names = [operations.unknown(b"DynamoDB_20120810.New%d" % (number % 100)) for number in range(200)]
+    for name in ("", "A\x1b[2J", "A\n", "A" * 65, "\xff"):
+        assert operations.unknown("", name) == ""
+    names = [operations.unknown("", f"New{number % 100}") for number in range(200)]
     assert names[:100] == names[100:]
     assert set(names) == {"", *(f"New{number}" for number in range(UNKNOWN_MAX))}
     assert operations.not_built("DescribeKinesisStreamingDestination") == "DescribeKinesisStreamingDestination"

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.operations import OPERATIONS, asks_of
 from tests.support.samples.access import ORDERS, PREFIX, account, allow, check, deny, may, policy, topology
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from trizone.cluster.catalog.topology import CatalogUser
@@ -18,7 +19,6 @@ from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
-from trizone.router.access.permissions import asks_of
 
 KEY = {"pk": {"S": "ada"}, "sk": {"S": "1"}}
 
@@ -305,11 +305,11 @@ def test_what_was_sure_is_looked_at_again_when_the_table_gets_a_policy() -> None
     guard, caller = guarded(allow())
     view = [topology()]
     guard._topology = lambda: view[0]  # the catalog moves on
-    guard.authorize(caller, "GetItem", GET)
-    guard.authorize(caller, "GetItem", GET)
+    guard.authorize(caller, OPERATIONS["GetItem"], GET)
+    guard.authorize(caller, OPERATIONS["GetItem"], GET)
     view[0] = topology(resource_policy=policy({**deny("dynamodb:GetItem", ORDERS), "Principal": "*"}))
     with pytest.raises(ApiError, match="resource-based"):
-        guard.authorize(caller, "GetItem", GET)
+        guard.authorize(caller, OPERATIONS["GetItem"], GET)
 
 
 def test_a_table_that_this_router_does_not_know_is_asked_for_first() -> None:
@@ -337,7 +337,7 @@ def guarded(*statements: Mapping[str, Any], mode: Any = "enforce") -> Any:
 def test_warn_lets_pass_counts_and_says_so_once(caplog: pytest.LogCaptureFixture) -> None:
     guard, caller = guarded(mode="warn")
     for _ in range(3):
-        guard.authorize(caller, "GetItem", GET)
+        guard.authorize(caller, OPERATIONS["GetItem"], GET)
         assert guard.authenticate(signed(secret="wrong"), "10.1.2.3", False).account is None
     assert guard.refusals == {"AccessDeniedException": 3, "InvalidSignatureException": 3}
     assert len([record for record in caplog.records if "would be refused" in record.message]) == 2
@@ -346,7 +346,7 @@ def test_warn_lets_pass_counts_and_says_so_once(caplog: pytest.LogCaptureFixture
 def test_enforce_refuses_and_counts() -> None:
     guard, caller = guarded()
     with pytest.raises(ApiError, match="AccessDenied"):
-        guard.authorize(caller, "GetItem", GET)
+        guard.authorize(caller, OPERATIONS["GetItem"], GET)
     with pytest.raises(ApiError, match="InvalidSignature"):
         guard.authenticate(signed(secret="wrong"), "10.1.2.3", False)
     assert guard.refusals == {"AccessDeniedException": 1, "InvalidSignatureException": 1}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.samples.access import ORDERS, account, allow, may, policy
-from trizone.router.access.policy_lint import policy_warnings
+from trizone.router.admin.policy_lint import policy_warnings
 
 BACKUP = f"{ORDERS}/backup/01700000000000-0123abcd"
 AWAY = ORDERS.replace("us-east-1", "eu-west-1")

@@ -8,7 +8,7 @@ import pytest
 
 from trizone.router.access import authorization, credentials
 from trizone.router.access import permissions as asks
-from trizone.router.access.policy_lint import CONDITION_KEYS, policy_warnings
+from trizone.router.admin.policy_lint import CONDITION_KEYS, policy_warnings
 
 OWN, OTHER = "111111111111", "222222222222"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.samples.access import ORDERS, account, allow, deny, may, policy
-from trizone.router.access.policy_lint import policy_warnings
+from trizone.router.admin.policy_lint import policy_warnings
 
 S3 = "arn:aws:s3:::data/"
 SOURCE = {"S3Bucket": "data", "S3KeyPrefix": "ada/"}

@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from tests.support.operations import OPERATIONS
 from trizone.router.http.fair_queue import FLOWS_KEPT, HEAVY_POOL, WAITING_BYTES_MAX, FairQueue
 from trizone.router.http.request_weight import WEIGHT_MIN, flow_and_weight
 
@@ -95,7 +96,8 @@ def test_idle_flows_are_forgotten():
 
 def estimate(operation, body, **spelling):
     service = "DynamoDBStreams" if operation == "GetRecords" else "DynamoDB"
-    return flow_and_weight(f"{service}_20120810.{operation}".encode(), json.dumps(body, **spelling).encode())
+    weight = OPERATIONS[operation].spec.weight
+    return flow_and_weight(f"{service}_20120810.{operation}".encode(), weight, json.dumps(body, **spelling).encode())
 
 
 BODIES = {

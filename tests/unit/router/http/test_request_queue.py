@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.support.operations import OPERATIONS
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.http.fair_queue import FLOW_WEIGHT, WAITING_BYTES_MAX
@@ -31,7 +32,13 @@ class Router:
         self.running, self.refused, self.answers, self.replies = [], [], [], UnsentReplies(MIB)
         clock = SimpleNamespace(boottime=asyncio.get_running_loop().time)
         self.queue = RequestQueue(
-            self.handle, clock, self.running.__len__, self.replies, wait_seconds=20, body_max=16 * MIB
+            self.handle,
+            clock,
+            self.running.__len__,
+            self.replies,
+            weights={f"DynamoDB_20120810.{name}".encode(): each.spec.weight for name, each in OPERATIONS.items()},
+            wait_seconds=20,
+            body_max=16 * MIB,
         )
 
     def handle(self, received, respond):

@@ -10,9 +10,10 @@ from typing import Any
 import botocore
 import pytest
 
+from tests.support.operations import TARGETS
 from trizone.dynamo.errors import ApiError
 from trizone.router.shapes.errors import VALUE_TEXT_MAX, failed
-from trizone.router.shapes.model import model, targets
+from trizone.router.shapes.model import model, shapes
 
 ROOT = Path(__file__).resolve().parents[4]
 NULL = "failed to satisfy constraint: Member must not be null"
@@ -24,7 +25,7 @@ DEFINED = {"AttributeName": "pk", "AttributeType": "S"}
 
 def validate(operation: str, body: dict[str, Any]) -> dict[str, Any]:
     """The body once it is validated."""
-    targets()[f"DynamoDB_20120810.{operation}".encode()].validate(body)
+    shapes()[operation].validate(body)
     return body
 
 
@@ -374,7 +375,7 @@ def test_the_model_is_what_this_botocore_says() -> None:
 def test_the_model_has_every_operation() -> None:
     sizes = {prefix: len(service["operations"]) for prefix, service in model()["services"].items()}
     assert sizes == {"DynamoDB_20120810": 62, "DynamoDBStreams_20120810": 4}
-    assert len(targets()) == 66
+    assert len(TARGETS) == 66
 
 
 def test_a_long_list_is_cut_and_still_ends_as_one() -> None:

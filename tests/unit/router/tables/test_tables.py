@@ -24,10 +24,11 @@ from tests.support.fakes.router_tables import (
     on_demand,
     provisioned,
 )
+from tests.support.operations import OPERATIONS
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, Table, Throughput
-from trizone.router.apis.dynamodb import REGISTRY, create_table, describe_table, list_tables
+from trizone.router.apis.dynamodb import create_table, describe_table, list_tables
 from trizone.router.plan import Call
 from trizone.router.tables import table_changes
 
@@ -299,7 +300,7 @@ async def test_limits() -> None:
 def test_endpoints() -> None:
     asked = context(Catalog())
     asked.host = "localhost:8000"
-    body = REGISTRY["DescribeEndpoints"]({}, asked).body  # type: ignore[union-attr]
+    body = OPERATIONS["DescribeEndpoints"].spec.plan({}, asked).body  # type: ignore[union-attr]
     assert orjson.loads(body) == {"Endpoints": [{"Address": "localhost:8000", "CachePeriodInMinutes": 1_440}]}
 
 

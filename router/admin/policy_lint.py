@@ -13,8 +13,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, policy_of
 from trizone.dynamo.wildcards import glob, variables
-from trizone.router.scaling.names import SERVICE as SCALING_SERVICE
-from trizone.router.shapes.model import scaling_targets, targets
+from trizone.router.apis.registry import APIS
 
 WARNINGS_MAX = 10
 CONDITION_KEYS = {
@@ -26,14 +25,7 @@ CONDITION_KEYS = {
         *("aws:SourceIp", "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "aws:RequestedRegion"),
     )
 }
-_PARTIQL = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDelete")
-_JUDGED_AS = {
-    "transactgetitems": ("GetItem",),
-    "transactwriteitems": ("PutItem", "UpdateItem", "DeleteItem", "ConditionCheckItem"),
-    "executestatement": _PARTIQL,
-    "batchexecutestatement": _PARTIQL,
-    "executetransaction": _PARTIQL,
-}
+_JUDGED_AS = {name.lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions}
 """Operations that are not actions themselves."""
 _S3_ACTIONS = ("s3:GetObject", "s3:PutObject")
 
@@ -59,7 +51,7 @@ def policy_warnings(
 
 def _scope(statement: Statement, account_id: str, regions: Collection[str]) -> Iterator[str]:
     for resource in statement.resources.texts:
-        service = SCALING_SERVICE if resource.split(":")[2:3] == [SCALING_SERVICE] else "dynamodb"
+        service = next((api.signing_name for api in APIS if resource.split(":")[2:3] == [api.signing_name]), "dynamodb")
         if not resource.startswith("arn:aws:s3:::") and (reason := _mismatch(resource, service, regions, account_id)):
             yield f"the resource {resource!r} never matches: {reason}."
     principals = list(statement.principals or ())
@@ -105,6 +97,9 @@ def _meant(name: str, known: dict[str, str]) -> str:
 @cache
 def _actions() -> dict[str, str]:
     """Actions by their lower-case name, without the service for those of DynamoDB."""
-    names = {shape.operation for shape in targets().values()}.union(*_JUDGED_AS.values())
-    scaling = {shape.operation.lower(): shape.operation for shape in scaling_targets().values()}
-    return scaling | {name.lower(): f"dynamodb:{name}" for name in names if name.lower() not in _JUDGED_AS}
+    return {
+        (api.prefix + name).lower(): f"{api.signing_name}:{name}"
+        for api in APIS
+        for operation in api.shapes
+        for name in _JUDGED_AS.get((api.prefix + operation).lower(), (operation,))
+    }

@@ -1,0 +1,106 @@
+"""An AWS API as a value: its signing name, its protocol, and the facts about each operation.
+
+A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/registry.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final, Literal, Protocol, TypeAlias
+
+import msgspec
+
+from trizone.dynamo.errors import ApiError
+from trizone.router.access.permissions import AccessRequest, Arns, Permissions
+from trizone.router.access.sigv4 import SERVICE
+from trizone.router.context import RequestContext
+from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.router.http.request_weight import Weight
+from trizone.router.items.members import Members
+from trizone.router.plan import Plan
+from trizone.router.shapes.validation import OperationShape
+
+Planner: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
+"""Validates a request that has its operation's shape, and returns a plan. Raises ApiError."""
+
+_READING: Final = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Describe", "List")
+
+
+class OperationSpec(msgspec.Struct, frozen=True):
+    """What the router knows about an operation.
+
+    DynamoDB limits the rate of its control `plane`. `members` lists the items that a request reads or writes, and
+    `group` says how several of them fail: one by one in a batch, or together. `actions` are the IAM actions that stand
+    in for an operation which is not an action itself.
+    """
+
+    plan: Planner
+    permissions: Permissions
+    plane: Literal["control", "data"] = "control"
+    members: Members | None = None
+    group: Literal["", "batch", "transaction"] = ""
+    actions: tuple[str, ...] = ()
+    weight: Weight = Weight()
+
+
+class ApiProtocol(Protocol):
+    """How an API's requests and responses look in HTTP.
+
+    `target_prefix` starts the X-Amz-Target header, or is "" if the protocol has none. With one, finding the operation
+    is a single dictionary lookup.
+    """
+
+    @property
+    def target_prefix(self) -> str: ...
+
+    def resolve(self, request: HttpRequest) -> str | None:
+        """The operation's name, which may be unknown. None if the request is not for this API."""
+        ...
+
+    def decode(self, request: HttpRequest, shape: OperationShape) -> dict[str, Any]:
+        """The operation's input, before validation. Raises ApiError."""
+        ...
+
+    def encode(self, result: bytes, shape: OperationShape, request_id: str) -> HttpResponse:
+        """The response for the JSON that a plan has returned."""
+        ...
+
+    def encode_error(self, error: ApiError, request_id: str, arns: Arns) -> HttpResponse:
+        """The response for an error."""
+        ...
+
+
+class Api(msgspec.Struct, frozen=True, eq=False):
+    """`shapes` has every operation of the service model, and `specs` the implemented ones."""
+
+    signing_name: str
+    protocol: ApiProtocol
+    shapes: Mapping[str, OperationShape]
+    specs: Mapping[str, OperationSpec]
+
+    @property
+    def prefix(self) -> str:
+        """Starts its operations' names in metrics and logs, because several APIs have a TagResource."""
+        return "" if self.signing_name == SERVICE else f"{self.signing_name}:"
+
+    def operation(self, name: str) -> Operation:
+        """Raises KeyError unless it is implemented."""
+        return Operation(self, self.prefix + name, self.shapes[name], self.specs[name], not name.startswith(_READING))
+
+    def operations(self) -> list[Operation]:
+        """The implemented ones."""
+        return [self.operation(name) for name in self.specs]
+
+
+class Operation(msgspec.Struct, frozen=True, eq=False):
+    """An implemented operation. `name` has its API's prefix."""
+
+    api: Api
+    name: str
+    shape: OperationShape
+    spec: OperationSpec
+    may_write: bool
+
+    def permissions(self, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+        """For a request that has passed shape validation. Raises ApiError if it is malformed."""
+        return self.spec.permissions(self.name, body, arns)

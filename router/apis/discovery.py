@@ -1,0 +1,24 @@
+"""Finds the operations of an API whose folder has one file for each."""
+
+from __future__ import annotations
+
+import pkgutil
+from importlib import import_module
+
+from trizone.router.access.permissions import on_table
+from trizone.router.api import OperationSpec
+
+
+def specs_in(package: str) -> dict[str, OperationSpec]:
+    """The `SPEC` of each module, by the operation's name: get_item.py is GetItem.
+
+    A module with only a `plan` belongs to DynamoDB's control plane, and needs the permission on the table that it
+    names.
+    """
+    specs = {}
+    for found in pkgutil.iter_modules(import_module(package).__path__):
+        module = import_module(f"{package}.{found.name}")
+        specs[found.name.title().replace("_", "")] = getattr(module, "SPEC", None) or OperationSpec(
+            module.plan, on_table
+        )
+    return specs

@@ -1,0 +1,9 @@
+"""The APIs that routers serve. A new one is added here, and nowhere else outside its folder."""
+
+from __future__ import annotations
+
+from trizone.router.apis.dynamodb import DYNAMODB
+from trizone.router.apis.scaling.operations import SCALING
+from trizone.router.apis.streams import STREAMS
+
+APIS = (DYNAMODB, STREAMS, SCALING)

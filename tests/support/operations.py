@@ -1,0 +1,16 @@
+"""The router's operations by name."""
+
+from trizone.router.access.permissions import Arns
+from trizone.router.apis.registry import APIS
+
+OPERATIONS = {each.name: each for api in APIS for each in api.operations()}
+BUILT = sorted(name for name, each in OPERATIONS.items() if not each.api.prefix)
+"""Those of DynamoDB and its streams."""
+TARGETS = sorted(
+    f"{api.protocol.target_prefix}.{name}".encode() for api in APIS if not api.prefix for name in api.shapes
+)
+"""Their X-Amz-Target, also of those that are not built."""
+
+
+def asks_of(operation, body, region):
+    return OPERATIONS[operation].permissions(body, Arns(region, "000000000000"))
