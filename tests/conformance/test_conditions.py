@@ -294,8 +294,27 @@ def parenthesised(kind: str, shape: str) -> str:
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("shape", ["({0})", "({0}) AND ({1})", "({0} AND {1})", "(({0}) AND ({1}))", "({0}) AND {1}"])
 def test_parentheses_that_are_accepted(client: Client, strings: str, kind: str, shape: str) -> None:
-    values = {":b": s(), **({":d": s()} if "{1}" in shape else {})}
-    send_expression(client, strings, kind, parenthesised(kind, shape), values)
+    item = {"p": s(), "c": s(), "a": n(1), "b": n(2)}
+    client.put_item(TableName=strings, Item=item)
+    named = {":b": "p", ":d": "c"} if kind == "key condition" else {":b": "a", ":d": "b"}
+    values = {name: item[attribute] for name, attribute in named.items() if name == ":b" or "{1}" in shape}
+    expression = parenthesised(kind, shape).replace("<>", "=")
+
+    def selects(values: Item) -> bool:
+        call: dict[str, Any] = {"TableName": strings, "ExpressionAttributeValues": values}
+        if kind == "condition":
+            try:
+                return bool(client.put_item(**call, Item=item, ConditionExpression=expression))
+            except client.exceptions.ConditionalCheckFailedException:
+                return False
+        call |= {"KeyConditionExpression" if kind == "key condition" else "FilterExpression": expression}
+        if kind == "filter":
+            call |= {"KeyConditionExpression": "p = :p", "ExpressionAttributeValues": {**values, ":p": item["p"]}}
+        pages = client.get_paginator("scan" if kind == "scan" else "query").paginate(**call, ConsistentRead=True)
+        return any(item in page["Items"] for page in pages)
+
+    assert selects(values)
+    assert not any(selects({**values, name: s()}) for name in values)
 
 
 @pytest.mark.parametrize("kind", KINDS)

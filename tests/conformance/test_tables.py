@@ -328,10 +328,12 @@ def test_arns_are_names(client: Client, simple: str) -> None:
     assert client.query(TableName=arn, ConsistentRead=True, **asked)["Items"] == [item]
     assert client.batch_get_item(RequestItems={arn: {"Keys": [key], "ConsistentRead": True}})["Responses"]
     client.batch_write_item(RequestItems={arn: [{"DeleteRequest": {"Key": key}}]})
-    assert client.scan(TableName=arn, Limit=1)["ScannedCount"] >= 0
+    assert "Item" not in client.get_item(TableName=simple, Key=key, ConsistentRead=True)
     client.delete_item(TableName=arn, Key=key)
     with made(client) as name:
         own = describe(client, name)["TableArn"]
+        client.put_item(TableName=name, Item=item)
+        assert client.scan(TableName=own, ConsistentRead=True)["Items"] == [item]
         changed = client.update_table(TableName=own, TableClass="STANDARD")["TableDescription"]
         assert changed["TableName"] == name
 

@@ -14,38 +14,39 @@ NAME_MAX = 65_535
 KEY_NAME_MAX = 255
 
 
-def send_name(client: Client, table: str, place: str, name: str) -> None:
+def send_name(client: Client, table: str, place: str, name: str, key: Item | None = None) -> None:
     """A request with an attribute of this name in a place of this kind."""
     named: dict[str, Any] = {"ExpressionAttributeNames": {"#n": name}}
+    key = key or {"p": s()}
     match place:
         case "item":
-            client.put_item(TableName=table, Item={"p": s(), name: n(1)})
+            client.put_item(TableName=table, Item={**key, name: n(1)})
         case "nested":
-            client.put_item(TableName=table, Item={"p": s(), "m": {"M": {name: n(1)}}})
+            client.put_item(TableName=table, Item={**key, "m": {"M": {name: n(1)}}})
         case "batch":
-            put = {"PutRequest": {"Item": {"p": s(), name: n(1)}}}
+            put = {"PutRequest": {"Item": {**key, name: n(1)}}}
             client.batch_write_item(RequestItems={table: [put]})
         case "update":
             values = {":v": n(1)}
             client.update_item(
                 TableName=table,
-                Key={"p": s()},
+                Key=key,
                 UpdateExpression="SET #n = :v",
                 ExpressionAttributeValues=values,
                 **named,
             )
         case "legacy update":
-            client.update_item(TableName=table, Key={"p": s()}, AttributeUpdates={name: {"Value": n(1)}})
+            client.update_item(TableName=table, Key=key, AttributeUpdates={name: {"Value": n(1)}})
         case "condition":
-            client.put_item(TableName=table, Item={"p": s()}, ConditionExpression="attribute_not_exists(#n)", **named)
+            client.put_item(TableName=table, Item=key, ConditionExpression="attribute_not_exists(#n)", **named)
         case "projection":
-            client.get_item(TableName=table, Key={"p": s()}, ProjectionExpression="#n", **named)
+            client.get_item(TableName=table, Key=key, ProjectionExpression="#n", **named)
         case "filter":
             client.scan(TableName=table, FilterExpression="attribute_exists(#n)", Limit=1, **named)
         case "expected":
-            client.put_item(TableName=table, Item={"p": s()}, Expected={name: {"Exists": False}})
+            client.put_item(TableName=table, Item=key, Expected={name: {"Exists": False}})
         case "attributes to get":
-            client.get_item(TableName=table, Key={"p": s()}, AttributesToGet=[name])
+            client.get_item(TableName=table, Key=key, AttributesToGet=[name])
         case "scan filter":
             client.scan(TableName=table, ScanFilter={name: {"ComparisonOperator": "NOT_NULL"}}, Limit=1)
 
@@ -67,8 +68,13 @@ PLACES = (
 
 @pytest.mark.parametrize("place", PLACES)
 def test_names_of_65535_bytes(client: Client, simple: str, place: str) -> None:
-    send_name(client, simple, place, "n" * NAME_MAX)
-    send_name(client, simple, place, "é" * (NAME_MAX // 2))
+    for name in ("n" * NAME_MAX, "é" * (NAME_MAX // 2)):
+        key = {"p": s()}
+        send_name(client, simple, place, name, key)
+        stored = client.get_item(TableName=simple, Key=key, ConsistentRead=True).get("Item")
+        written = dict.fromkeys(("item", "batch", "update", "legacy update"), key | {name: n(1)})
+        written |= {"nested": key | {"m": {"M": {name: n(1)}}}, "condition": key, "expected": key}
+        assert stored == written.get(place)
 
 
 @pytest.mark.parametrize("place", PLACES)

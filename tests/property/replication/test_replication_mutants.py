@@ -1,4 +1,4 @@
-"""Each mutant breaks one rule of replication; the checks of `replication_world` must notice within a few histories.
+"""Each mutant breaks one rule of replication; the checks of `worlds.replication` must notice within a few histories.
 
 A check that no mutant can fail proves nothing: whoever adds a rule adds its mutant here.
 """

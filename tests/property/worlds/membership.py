@@ -1,4 +1,4 @@
-"""The world of `replication_world` with members that come and go, whatever else goes wrong.
+"""The world of `replication` with members that come and go, whatever else goes wrong.
 
 Replicas are added on spare nodes, full or with a log only, promoted one for another or alone, and removed, the leader
 too; removed ones are dropped at some time or linger, and their disks are lost. A voter's disk may be lost for good, as

@@ -163,3 +163,35 @@ async def test_what_it_counts(auto_admin: EmptyAutoAdmin) -> None:
     assert 'error="ServiceUnavailable",operation="PutItem",status="503"} 0.0' in page
     assert 'error="InternalServerError",operation="PutItem",status="500"} 0.0' in page
     await router.stop()
+
+
+@pytest.mark.parametrize(
+    ("setting", "requests", "expected"),
+    [
+        ({"max_headers": 1_000}, [LIST.replace(b"Host: h", b"Host: h\r\nX: " + b"x" * 2_000)], b"HTTP/1.1 400"),
+        ({"requests_per_address_per_second": 1}, [LIST] * 3, b"ThrottlingException"),
+        ({"console_url": "http://c:1"}, [b"GET / HTTP/1.1\r\nHost: h\r\nAccept: text/html\r\n\r\n"], b"http://c:1"),
+    ],
+)
+async def test_settings_reach_the_http_server(auto_admin, setting, requests, expected) -> None:
+    auto_admin.open.set()
+    for settings in ({}, setting):
+        router = router_of(auto_admin, **settings)
+        await router.start(shared=False)
+        answers = b"".join([await ask(router.address, each) for each in requests])
+        await router.stop()
+        assert (expected in answers) == bool(settings)
+
+
+@pytest.mark.parametrize("setting", ["connections_max", "connections_per_address_max"])
+async def test_a_connection_above_the_limit_is_closed(auto_admin, setting) -> None:
+    auto_admin.open.set()
+    router = router_of(auto_admin, **{setting: 1})
+    await router.start(shared=False)
+    _, first = await connect(router.address)
+    await until(lambda: router.connections == 1)
+    reader, second = await connect(router.address)
+    assert (await asyncio.wait_for(reader.read(), 5), router.connections) == (b"", 1)
+    first.close()
+    second.close()
+    await router.stop()

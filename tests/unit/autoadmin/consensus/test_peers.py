@@ -63,6 +63,7 @@ class World:
         self.replica, self.answers = OTHER, True
         self.taken: asyncio.Queue[Message] = asyncio.Queue()
         self.asked = 0
+        self.frames: list[bytes] = []
         self.peer = Peer(cast(PeerHost, self), "there:1")
 
     def frame(self, to_replica: int) -> members_pb2.Frame:
@@ -89,6 +90,7 @@ class World:
         frame = members_pb2.Frame.FromString(message)
         reply = members_pb2.Reply(group="g", replica=self.replica)
         self.asked += frame.to_replica == OTHER
+        self.frames.append(message)
         if frame.to_replica == self.replica and self.answers:
             put_answer(reply, AppendReply(OTHER, OWN, 3, accepted=True, match=5))
         return reply.SerializeToString()
@@ -126,8 +128,10 @@ async def test_what_is_not_answered_is_brought_again(world: World) -> None:
     running = await _runs(world)
     while not world.fake.broken:  # noqa: ASYNC110 (the fake counts)
         await asyncio.sleep(0)
-    world.answers = True
-    await world.taken.get()
+    world.answers, unanswered = True, world.frames[-1]
+    assert await world.taken.get() == AppendReply(OTHER, OWN, 3, accepted=True, match=5)
+    assert (world.frames.count(unanswered), world.readable) == (2, [])
+    assert BATCH.entries[0].payload in unanswered
     running.cancel()
 
 

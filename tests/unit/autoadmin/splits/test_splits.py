@@ -275,3 +275,19 @@ def test_partitions_of_a_new_table(table, explicit, count):
 def test_partitions_of_a_new_ledger(leaders, count):
     settings = AutoAdminSettings(cluster_id="c", data="d", leaders=leaders)
     assert initial_partitions(Plane().topology, settings, ledger_table(0.0), None) == count
+
+
+@pytest.mark.parametrize(
+    ("settings", "counts"),
+    [({}, {"cpu": 1}), ({"split_cpu_busy": 0.95}, {}), ({"split_interval": 200.0}, {}), ({"splits_at_once": 0}, {})],
+)
+def test_settings_hold_back_a_split(settings, counts):
+    plane, (first, _, last) = Plane(settings=settings), nodes()
+    plane.cpu = {first.id: {"cpu_busy": 0.9}, last.id: {"cpu_spare": 0.6}}
+    assert plane.run(110, TWENTY_KEYS) == counts
+
+
+def test_a_new_throttled_table_has_its_own_setting():
+    settings = AutoAdminSettings(cluster_id="c", data="d", partitions_per_throttled_table=7)
+    topologies = (Plane(throttling="on").topology, Plane().topology)
+    assert [initial_partitions(each, settings, each.table(1), None) for each in topologies] == [7, 3]
