@@ -1,4 +1,4 @@
-"""Execution plans: the only thing that `operations/` return to the gateway. Pure."""
+"""Execution plans: the only thing that operations return to the gateway. Pure."""
 
 from __future__ import annotations
 

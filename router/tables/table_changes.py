@@ -48,7 +48,7 @@ async def change_table(
             )
         except Conflict:
             await context.catalog.refresh()
-    raise internal("The table was changed by others time and again")
+    raise internal("The table keeps changing; try again")
 
 
 def _check_feature_level(before: Table, after: Table, context: RequestContext) -> None:
