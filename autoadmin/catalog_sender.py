@@ -11,7 +11,7 @@ CONFIRM_S = 10.0
 """An empty delta is sent after this long without a change, so that a receiver notices a missed one."""
 
 
-class Follower:
+class CatalogSender:
     """Pushes to one stream. Changes that occur during a send are merged into the next message."""
 
     def __init__(self, control: Control, stream: Stream, epoch: int, version: int) -> None:

@@ -21,7 +21,7 @@ from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
 from trizone.autoadmin.catalog.changes import with_node
-from trizone.autoadmin.catalog_sender import Follower
+from trizone.autoadmin.catalog_sender import CatalogSender
 from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
@@ -288,12 +288,12 @@ class AutoAdmin:
         if (older := self._sessions.get(node)) is not None:
             older.close()
         self._sessions[node] = stream
-        follower = Follower(self._control, stream, 0, 0)
+        sender = CatalogSender(self._control, stream, 0, 0)
         pushing: asyncio.Task[None] | None = None
         try:
             await self._take_report(first)
             _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
-            pushing = self._member.tasks.restarting("catalog_push", follower.run)
+            pushing = self._member.tasks.restarting("catalog_push", sender.run)
             while (message := await stream.receive()) is not None:
                 report = node_pb2.Report.FromString(message)
                 if await self._refuse_old_node(first, stream):
@@ -308,7 +308,7 @@ class AutoAdmin:
                 if self._sessions.get(node) is stream:
                     await self._take_report(report)
                 if report.catalog_version == 0:  # the node could not apply the delta: resend the whole catalog
-                    follower.restart(0, 0)
+                    sender.restart(0, 0)
         finally:
             if pushing is not None:
                 pushing.cancel()
@@ -347,7 +347,7 @@ class AutoAdmin:
 
     async def _watch(self, stream: Stream) -> None:
         """Send the watcher's missing changes, then each new one. The watcher may resend its version at any time."""
-        follower: Follower | None = None
+        sender: CatalogSender | None = None
         pushing: asyncio.Task[None] | None = None
         try:
             while (message := await stream.receive()) is not None:
@@ -355,18 +355,18 @@ class AutoAdmin:
                 if self._is_stranger(request.cluster_id, f"watcher {request.router.name}"):
                     return
                 self._levels.watchers[stream] = request
-                if follower is None:
-                    follower = Follower(self._control, stream, request.epoch, request.version)
-                    tell = partial(self._tell, follower, stream, request)
+                if sender is None:
+                    sender = CatalogSender(self._control, stream, request.epoch, request.version)
+                    tell = partial(self._tell, sender, stream, request)
                     pushing = self._member.tasks.restarting("catalog_push", tell)
                 else:
-                    follower.restart(request.epoch, request.version)
+                    sender.restart(request.epoch, request.version)
         finally:
             if pushing is not None:
                 pushing.cancel()
             self._levels.watchers.pop(stream, None)
 
-    async def _tell(self, follower: Follower, stream: Stream, request: admin_pb2.WatchRequest) -> None:
+    async def _tell(self, sender: CatalogSender, stream: Stream, request: admin_pb2.WatchRequest) -> None:
         """Push the catalog to a router, unless it lists no storage node.
 
         After auto-admin loses its disk, the empty catalog would make routers deny all tables until a copy is adopted.
@@ -374,7 +374,7 @@ class AutoAdmin:
         with suppress(NotLeader):
             await self._control.until(lambda topology: bool(topology.nodes))
             if not await self._levels.refuse(stream, caller_name(request), request.supported_level):
-                await follower.run()
+                await sender.run()
 
     async def _refresh(self, message: bytes) -> bytes:
         request = admin_pb2.WatchRequest.FromString(message)

@@ -17,7 +17,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.image import started_by_image
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import ROUTER
-from trizone.cluster.security.secrets import SealError, read_keyring
+from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.router.access.credentials_file import read_credentials
 from trizone.router.collector import RouterMetrics
@@ -46,7 +46,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()
             await until_stopped(stop, router.catalog.refused())
-    except (ListenError, SealError) as error:
+    except (ListenError, SecretError) as error:
         raise StartError(str(error)) from error
     finally:
         if router is not None:

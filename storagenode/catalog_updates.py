@@ -21,7 +21,7 @@ from trizone.storagenode.splits.coordinator import SplitCoordinator
 _log = logging.getLogger(__name__)
 
 
-class CatalogFollower:
+class CatalogUpdates:
     """The only writer of the node's view of the catalog."""
 
     def __init__(

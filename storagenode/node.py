@@ -33,12 +33,12 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.reporter import UsageReporter
 from trizone.storagenode.catalog_copy import load_catalog
-from trizone.storagenode.catalog_updates import CatalogFollower
+from trizone.storagenode.catalog_updates import CatalogUpdates
 from trizone.storagenode.catalog_writer import CatalogWriter
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
-from trizone.storagenode.feeds.feeds import Followers
+from trizone.storagenode.feeds.feeds import Feeds
 from trizone.storagenode.identity import start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
@@ -192,7 +192,7 @@ class StorageNode:
         try:
             for loop in self._loops:
                 self.tasks.essential(loop())
-            self._catalog_follower.follow(self.topology.full())
+            self._catalog_updates.follow(self.topology.full())
             for hosted in self.replicas:
                 if hosted.partition.split is not None:
                     self._events.sealed(hosted)
@@ -212,7 +212,7 @@ class StorageNode:
     async def _become_steady(self) -> None:
         await asyncio.sleep(stop_files.STEADY_SECONDS)
         with suppress(OSError):  # at worst the next start distrusts the stores and rebuilds them
-            await self._seams.executor.run(partial(stop_files.mark_steady, self._seams.disk, self.settings.data))
+            await self._seams.executor.run(partial(stop_files.record_steady, self._seams.disk, self.settings.data))
 
     def stop(self) -> None:
         """Hand over leadership, then end `run` cleanly."""
@@ -231,7 +231,7 @@ class StorageNode:
         self.registry.sync()
         self.abandon()
         try:
-            self.space.write_metadata(partial(stop_files.mark_clean, self._seams.disk, self.settings.data))
+            self.space.write_metadata(partial(stop_files.record_clean, self._seams.disk, self.settings.data))
         except OSError as error:
             if not is_out_of_space(error):
                 raise
@@ -308,13 +308,13 @@ class StorageNode:
             clock, self.transport, log, replicas, self.peers, damaged, node, self.repairs, busy, executor, settings
         )
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
-        self.followers = Followers(
+        self.feeds = Feeds(
             settings, clock, replicas.__iter__, topology, self.calls, self.report_soon, self.load.is_busy
         )
-        self.propagation = self.followers.indexes
+        self.propagation = self.feeds.indexes
         self.settling = Settling(clock, tasks, replicas, topology, self.calls)
         expiry = TimeToLive(clock, replicas, settings.ttl_sweep_interval)
-        self._loops += [self.scrub.run, self.scrub.run_comparing, self.followers.run, self.settling.run, expiry.run]
+        self._loops += [self.scrub.run, self.scrub.run_comparing, self.feeds.run, self.settling.run, expiry.run]
 
     def _build_reporting(self) -> None:
         settings, clock, transport = self.settings, self.clock, self.transport
@@ -353,7 +353,7 @@ class StorageNode:
         )
 
     def _build_registry(self) -> None:
-        settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.followers.loop
+        settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.feeds.loop
         self._context: ReplicaContext = ReplicaContext(
             settings, clock, self.tasks, self.log, self._reader, self.flusher, self.space, self.meters, self.stale_reads
         )
@@ -384,7 +384,7 @@ class StorageNode:
             self._random,
             writer.saved,
         )
-        self._catalog_follower = CatalogFollower(
+        self._catalog_updates = CatalogUpdates(
             self.identity,
             self._catalog,
             peers,
@@ -396,7 +396,7 @@ class StorageNode:
             readers,
             self.session,
         )
-        self._loops += [writer.run, partial(self.session.run, self._catalog_follower.update)]
+        self._loops += [writer.run, partial(self.session.run, self._catalog_updates.update)]
 
     def _build_serving(self) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
@@ -404,8 +404,8 @@ class StorageNode:
             settings, clock, self.log, self.flusher, space, replicas, self.peers, self.hand_overs, self.report_soon
         )
         short_nodes = self.peers.short_nodes
-        archive = ArchiveFeeds(self.followers.loop, clock, settings, space, short_nodes, lambda: self.requests)
-        reads = ReadHandler(self.load, self.followers.regions, self.propagation, archive)
+        archive = ArchiveFeeds(self.feeds.loop, clock, settings, space, short_nodes, lambda: self.requests)
+        reads = ReadHandler(self.load, self.feeds.regions, self.propagation, archive)
         writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get, lambda: self.log.pending_bytes)
         dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks, clock, self.load)
         self._endpoints: Endpoints = Endpoints(

@@ -49,7 +49,7 @@ def open_log(
         segment_bytes=settings.log_segment_bytes,
     )
     try:
-        stop_files.mark_running(disk, data)
+        stop_files.record_running(disk, data)
         stop_files.count_start(disk, data, stop)
     except BaseException:
         log.close()
@@ -80,7 +80,7 @@ async def when_there_is_room(
                     f"the disk of {folder} fails ({error}): replace it, or start again once it works"
                 ) from error
             with suppress(OSError):
-                stop_files.mark_steady(disk, folder)  # three attempts would count as crashes, and discard every store
+                stop_files.record_steady(disk, folder)  # three attempts would count as crashes, and discard every store
                 space.measure(log_is_short=True)
                 space.empty_trash(short=True)
             raise StoreFull(str(error)) from error

@@ -91,7 +91,7 @@ class ChangeCopy:
         return self._time
 
     def _start(self, position: int, epoch: int, through: int) -> Cursor:
-        """An older node would let a mark fall behind."""
+        """An older node would let a cursor's `mark` fall behind."""
         return Cursor(position, epoch, through, position if self._writer.claim.has_histories else 0)
 
     async def begin(self) -> None:
@@ -193,9 +193,9 @@ class ChangeCopy:
                 for row in rows:
                     self._late[row[1]] += _added_items(row)
         is_last = not (found.more or found.sealed_at)
-        marked = found if found.mark and self._writer.claim.has_histories else cursor
+        last = found if found.mark and self._writer.claim.has_histories else cursor
         self._cursors[partition.id] = Cursor(
-            found.position, found.epoch, max(through, asked_at) if is_last else through, marked.mark, marked.mark_crc
+            found.position, found.epoch, max(through, asked_at) if is_last else through, last.mark, last.mark_crc
         )
         if found.more or is_last:
             return (partition.id,) if found.more else ()

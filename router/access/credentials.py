@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from trizone.cluster.catalog.topology import CatalogUser
-from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SealError, Session, open_session
+from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SecretError, Session, open_session
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, condition_keys, policy_of
@@ -80,10 +80,10 @@ class Account:
 
 @dataclass(slots=True, eq=False)
 class Key:
-    """A secret and its owner. `sealed` is the catalog's form; `secret` is b"" until it is decrypted."""
+    """A secret and its owner. `encrypted` is the catalog's form; `secret` is b"" until it is decrypted."""
 
     account: Account
-    sealed: bytes
+    encrypted: bytes
     secret: bytes
     disabled: bool = False
 
@@ -125,7 +125,7 @@ class Credentials:
         if key is None or key.disabled:
             raise unrecognized()
         if not key.secret:
-            key.secret = self._opened(key.sealed, access_key)
+            key.secret = self._decrypted(key.encrypted, access_key)
         return key
 
     def _session(self, access_key: str, token: str) -> Session:
@@ -135,7 +135,7 @@ class Credentials:
                 raise unrecognized()
             try:
                 session = open_session(token, access_key, self._keyring)
-            except SealError:
+            except SecretError:
                 raise unrecognized() from None
             if len(self._sessions) >= SESSIONS_MAX:
                 self._sessions.clear()
@@ -144,25 +144,25 @@ class Credentials:
             raise expired_token()
         return session
 
-    def _opened(self, sealed: bytes, access_key: str) -> bytes:
+    def _decrypted(self, encrypted: bytes, access_key: str) -> bytes:
         if self._keyring is None:
             _log.error("the access key %s cannot be used: this router has no key_file", access_key)
             raise unrecognized()
         try:
-            return self._keyring.open(sealed, access_key)
-        except SealError as error:
+            return self._keyring.decrypt(encrypted, access_key)
+        except SecretError as error:
             _log.error("the access key %s cannot be used: %s", access_key, error)
             raise unrecognized() from None
 
     def _read(self, users: Mapping[int, CatalogUser]) -> None:
-        """Reload all users. Decrypted secrets are kept if key and sealed secret are unchanged."""
+        """Reload all users. Decrypted secrets are kept if key and encrypted secret are unchanged."""
         before = self._keys
         self._accounts, self._keys = {}, {}
         for record in users.values():
             account = self._accounts[record.user.name] = _account(record.user, self._account_id)
             for key in record.user.keys:
                 old = before.get(key.id)
-                secret = old.secret if old is not None and old.sealed == key.secret else b""
+                secret = old.secret if old is not None and old.encrypted == key.secret else b""
                 self._keys[key.id] = Key(account, key.secret, secret, key.disabled)
         for known in self._known:  # the operator's file wins
             account = _account(known.user, self._account_id)

@@ -13,7 +13,7 @@ import os
 import msgspec
 
 from trizone.cluster.runtime.text_files import TextError, parse_toml
-from trizone.cluster.security.secrets import SealError, check_private
+from trizone.cluster.security.secrets import SecretError, check_private
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import AccessKey, User, check_user
 from trizone.router.access.credentials import KnownKey
@@ -30,23 +30,23 @@ class _File(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def read_credentials(path: str) -> list[KnownKey]:
-    """The access keys in the file. Raises SealError, whose one-sentence message reveals no secret."""
+    """The access keys in the file. Raises SecretError, whose one-sentence message reveals no secret."""
     try:
         with open(path, "rb") as file:
             mode, content = os.fstat(file.fileno()).st_mode, file.read()
     except OSError as error:
-        raise SealError(f"The credentials file {path} cannot be read: {error.strerror}.") from None
+        raise SecretError(f"The credentials file {path} cannot be read: {error.strerror}.") from None
     check_private(path, mode)
     try:
         read = msgspec.convert(parse_toml(content), _File)
     except TextError as error:
-        raise SealError(f"The credentials file {path} is not a TOML file: {error}.") from None
+        raise SecretError(f"The credentials file {path} is not a TOML file: {error}.") from None
     except msgspec.ValidationError as error:
-        raise SealError(f"The credentials file {path} does not fit: {str(error).replace('`', '')}.") from None
+        raise SecretError(f"The credentials file {path} does not fit: {str(error).replace('`', '')}.") from None
     known = [each for name, user in read.users.items() for each in _keys(name, user, path)]
     ids = [each.id for each in known]
     if len(set(ids)) < len(ids):
-        raise SealError(f"The credentials file {path} has an access key twice.")
+        raise SecretError(f"The credentials file {path} has an access key twice.")
     return known
 
 
@@ -56,7 +56,7 @@ def _keys(name: str, given: _FileUser, path: str) -> list[KnownKey]:
     try:
         check_user(user)
     except ApiError as error:
-        raise SealError(f"The credentials file {path} does not fit: {error.message}.") from None
+        raise SecretError(f"The credentials file {path} does not fit: {error.message}.") from None
     if not all(given.keys.values()):
-        raise SealError(f"The credentials file {path} has an empty secret for the user {name}.")
+        raise SecretError(f"The credentials file {path} has an empty secret for the user {name}.")
     return [KnownKey(user, id, secret) for id, secret in given.keys.items()]  # noqa: A001

@@ -188,7 +188,7 @@ def others(table: Table) -> list[RegionReplica]:
 
 
 def leaving(table: Table, now: float) -> Table:
-    """Mark the local region as leaving. The other regions are notified before the table is deleted."""
+    """Flag the local region as leaving. The other regions are notified before the table is deleted."""
     check_no_source(table, table.region, now)
     return with_entry(
         table, RegionReplica(table.region, 0, next_since(table, int(now * 1000)), "DELETING", table.region)
@@ -196,7 +196,7 @@ def leaving(table: Table, now: float) -> Table:
 
 
 def with_shared_changes(before: Table, after: Table, now: float) -> Table:
-    """Mark the table for replication if settings that all regions share have changed."""
+    """Flag the table for replication if settings that all regions share have changed."""
     if not after.region or not before.region:
         return after
     indexes = [(index.name, index.keys, index.projection, index.throughput) for index in before.global_indexes]

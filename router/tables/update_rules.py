@@ -57,7 +57,7 @@ def check_changes(body: dict[str, Any]) -> None:
 
 
 def occupies_table(body: Mapping[str, Any]) -> bool:
-    """Whether the response shows the table as UPDATING. Other changes mark only the affected part."""
+    """Whether the response shows the table as UPDATING. Other changes show only in the affected part."""
     updates = body.get("GlobalSecondaryIndexUpdates") or ()
     return any(body.get(member) for member in OCCUPYING) or any("Update" not in update for update in updates)
 

@@ -19,7 +19,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import STREAM
 
 
-class Followers:
+class Feeds:
     """Everything on a node that follows change rows. `report` asks for an early report to auto-admin."""
 
     def __init__(

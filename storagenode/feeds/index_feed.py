@@ -212,7 +212,7 @@ class IndexFeed:
         return batch.destination in self._destinations and self._destinations[batch.destination].sent is batch
 
     def batches(self) -> list[FedBatch]:
-        """The next request for each idle partition. Marks them as in flight."""
+        """The next request for each idle partition. They count as in flight."""
         ready = [(id_, each) for id_, each in self._destinations.items() if each.waiting and each.sent is None]
         return [self._next(id_, each) for id_, each in ready]
 

@@ -21,7 +21,8 @@ RECLAIM_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 0.5
 """The pause before a write that found no space is tried again."""
 FAILURE_SECONDS: Final = 2 * RETRY_SECONDS
-"""A failed write marks the disk as short for this long. Free bytes reveal neither a quota nor a lack of inodes."""
+"""After a failed write the disk counts as short for this long. Free bytes reveal neither a quota nor a lack of inodes.
+"""
 
 _log = logging.getLogger(__name__)
 

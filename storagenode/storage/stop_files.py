@@ -1,4 +1,4 @@
-"""Marker files that record how the node last stopped, and so whether its stores can be trusted.
+"""Files that record how the node last stopped, and so whether its stores can be trusted.
 
 `boot` holds the id of the boot in which the node last ran. `clean` means that everything was synced after the last
 write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
@@ -7,9 +7,9 @@ follows this order:
 1. `last_stop`: unless the result is `trusted`, discard every environment first.
 2. `forget_clean`, then open the log, which truncates a torn last batch. A process killed here leaves the old boot id,
    so the next run repeats the step.
-3. `mark_running`: from here on, environments may hold unsynced data.
+3. `record_running`: from here on, environments may hold unsynced data.
 4. Serve.
-5. Sync every environment, and call `mark_clean` only if all succeeded.
+5. Sync every environment, and call `record_clean` only if all succeeded.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class LastStop(Enum):
 
 
 def last_stop(disk: Disk, directory: str) -> LastStop:
-    """Read the marks; changes nothing."""
+    """Read the files; changes nothing."""
     if disk.exists(f"{directory}/{_CLEAN}"):
         return LastStop.CLEAN
     boot_id = read_file(disk, f"{directory}/{_BOOT}")
@@ -62,12 +62,12 @@ def last_stop(disk: Disk, directory: str) -> LastStop:
 
 
 def count_start(disk: Disk, directory: str, stop: LastStop) -> None:
-    """Count this start as failed until `mark_steady`. Call before opening stores, with the result of `last_stop`."""
+    """Count this start as failed until `record_steady`. Call before opening stores, with the result of `last_stop`."""
     before = _unsteady(disk, directory) if stop is LastStop.PROCESS_CRASHED else 0
     replace_file(disk, directory, _STARTS, b"%d" % (before + 1))
 
 
-def mark_steady(disk: Disk, directory: str) -> None:
+def record_steady(disk: Disk, directory: str) -> None:
     """This run lasted `STEADY_SECONDS`, or only lacked disk space. Needs no space itself."""
     if disk.exists(f"{directory}/{_STARTS}"):
         disk.remove(f"{directory}/{_STARTS}")
@@ -85,20 +85,20 @@ def discard_untrusted(stop: LastStop, stores: Stores) -> None:
             stores.discard(partition, replica)
 
 
-def mark_running(disk: Disk, directory: str) -> None:
-    """Before the first write to an environment: this boot's id is durable, and the clean mark durably gone."""
+def record_running(disk: Disk, directory: str) -> None:
+    """Before the first write to an environment: this boot's id is durable, and the clean file durably gone."""
     replace_file(disk, directory, _MOUNT, disk.mount_id(directory).encode())
     replace_file(disk, directory, _BOOT, disk.boot_id().encode())
     forget_clean(disk, directory)
 
 
 def forget_clean(disk: Disk, directory: str) -> None:
-    """Before the first write to the log: the clean mark is durably gone."""
+    """Before the first write to the log: the clean file is durably gone."""
     if disk.exists(f"{directory}/{_CLEAN}"):
         disk.remove(f"{directory}/{_CLEAN}")
         disk.sync_directory(directory)
 
 
-def mark_clean(disk: Disk, directory: str) -> None:
+def record_clean(disk: Disk, directory: str) -> None:
     """After the last write, when every environment was synced."""
     replace_file(disk, directory, _CLEAN, b"")

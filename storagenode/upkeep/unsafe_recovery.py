@@ -116,7 +116,7 @@ class StoppedNode:
         """Leave the node as it was stopped."""
         self._log.close()
         if self._stop is LastStop.CLEAN:
-            stop_files.mark_clean(self._disk, self._data)
+            stop_files.record_clean(self._disk, self._data)
 
 
 def _survivor(found: RecoveredReplica) -> Survivor:

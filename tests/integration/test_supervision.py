@@ -22,9 +22,9 @@ from trizone.launcher.services import Services
 RESTARTING = {
     "router.jobs.runner.JobRunner._watch_catalog": "job_watch",
     "router.service.watch_policies": "policy_watch",
-    "cluster.catalog_client.CatalogClient._follow": "catalog_watch",
+    "cluster.clients.catalog.CatalogClient._follow": "catalog_watch",
     "cluster.faults.agent.FaultAgent._watch": "fault_agent",
-    "autoadmin.follower.Follower.run": "catalog_push",
+    "autoadmin.catalog_sender.CatalogSender.run": "catalog_push",
     "storagenode.admin_session.AdminSession._report": "report",
     "storagenode.admin_session.AdminSession._tick": "report_timer",
 }
@@ -33,9 +33,9 @@ OF_AUTO_ADMIN = (
     "autoadmin.levels.Levels.run",
     "autoadmin.service.run_periodically",
     "autoadmin.archive.service.ArchiveService.run",
-    "autoadmin.gathering.Gathering._run_beats",
-    "autoadmin.member.AdminMember._run_deadlines",
-    "autoadmin.replicated_log.ReplicatedLog.run",
+    "autoadmin.consensus.gathering.Gathering._run_beats",
+    "autoadmin.consensus.member.AdminMember._run_deadlines",
+    "autoadmin.consensus.replicated_log.ReplicatedLog.run",
 )
 
 

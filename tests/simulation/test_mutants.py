@@ -9,7 +9,7 @@ from tests.simulation.mutants.replication import MUTANTS, PLANS, seeds_until_fou
 from tests.simulation.scenarios.storm import run_storm
 
 SEEDS = range(1, 31)
-QUICK = ("acknowledge when proposed", "vote for any log", "clean mark before the sync", "skip the lease wait")
+QUICK = ("acknowledge when proposed", "vote for any log", "clean file before the sync", "skip the lease wait")
 """Found with the first seeds."""
 
 

@@ -79,10 +79,10 @@ def _init(arguments: argparse.Namespace) -> int:
 
 
 def _make_admin(folder: Path, random: SystemRandom) -> None:
-    """Create the routers' credentials file with an admin user, and the key that seals other users' secrets in the
+    """Create the routers' credentials file with an admin user, and the key that encrypts other users' secrets in the
     catalog. Keeps the files of an interrupted run. Raises CommandError.
     """
-    from trizone.cluster.security.secrets import SealError, make_key_file
+    from trizone.cluster.security.secrets import SecretError, make_key_file
 
     file, key_file = folder / "admin.toml", folder / "access-keys.key"
     access_key = "TRIZ" + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
@@ -96,7 +96,7 @@ def _make_admin(folder: Path, random: SystemRandom) -> None:
     if not key_file.exists():
         try:
             make_key_file(key_file, random)
-        except SealError as error:
+        except SecretError as error:
             raise CommandError(str(error)) from None
 
 

@@ -87,7 +87,9 @@ def _add_options(up: Parser) -> None:
     up.add_argument("--throttling", choices=MODES, help="whether DynamoDB's throughput limits apply (off)")
     up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
     up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
-    up.add_argument("--key-file", type=Path, metavar="FILE", help="the key that seals secrets (in ~/.config/trizone)")
+    up.add_argument(
+        "--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets (in ~/.config/trizone)"
+    )
     up.add_argument(
         "--set",
         type=_setting,

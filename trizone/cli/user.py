@@ -29,7 +29,7 @@ def add_user_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     """Add `trizone user …` to the command line."""
     shared = argparse.ArgumentParser(add_help=False)
     add_target(shared, config="a router's settings")
-    shared.add_argument("--key-file", type=Path, metavar="FILE", help="the key that seals secrets")
+    shared.add_argument("--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets")
     shared.add_argument("--json", action="store_true", help="for programs")
 
     user = commands.add_parser("user", help="create, change and list users, their access keys and policies")

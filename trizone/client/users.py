@@ -1,4 +1,4 @@
-"""Reads and updates the users in a running cluster's catalog, and seals their secrets."""
+"""Reads and updates the users in a running cluster's catalog, and encrypts their secrets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from trizone.cluster.configuration import read_settings
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
-from trizone.cluster.security.secrets import Keyring, SealError, Session, make_key_file, read_keyring, session_token
+from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import ApiError
@@ -70,7 +70,7 @@ def keyring_at(path: Path, random: RandomSource) -> Keyring:
         if not path.exists():
             make_key_file(path, random)
         return read_keyring(path)
-    except SealError as error:
+    except SecretError as error:
         raise CommandError(str(error)) from None
 
 
@@ -138,11 +138,11 @@ async def with_users(settings: RouterSettings, work: Work) -> None:
 
 
 def new_key(keyring: Keyring, random: RandomSource, now: float) -> tuple[NewKey, AccessKey]:
-    """A new access key, in clear for display and sealed for the catalog."""
+    """A new access key, in clear for display and encrypted for the catalog."""
     access_key = "TRIZ" + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
     secret = base64.b64encode(random.bytes(SECRET_BYTES)).decode()
-    sealed = keyring.seal(secret.encode(), access_key, random)
-    return NewKey(access_key, secret), AccessKey(access_key, sealed, round(now, 3))
+    encrypted = keyring.encrypt(secret.encode(), access_key, random)
+    return NewKey(access_key, secret), AccessKey(access_key, encrypted, round(now, 3))
 
 
 def new_session(user: str, seconds: int, keyring: Keyring, random: RandomSource, now: float) -> NewKey:

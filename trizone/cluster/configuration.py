@@ -75,9 +75,9 @@ def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
     """Merge the layers; later ones win."""
     raw = {name: value for _, layer in layers for name, value in layer.items()}
     explicit = {name for source, layer in layers if source for name in layer}
-    for follower in ("partitions_per_provisioned_table", "partitions_per_throttled_table"):
-        if "partitions_per_table" in explicit and follower not in explicit:
-            raw[follower] = raw["partitions_per_table"]
+    for derived in ("partitions_per_provisioned_table", "partitions_per_throttled_table"):
+        if "partitions_per_table" in explicit and derived not in explicit:
+            raw[derived] = raw["partitions_per_table"]
     try:
         settings = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:

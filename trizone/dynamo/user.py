@@ -1,4 +1,4 @@
-"""Users with their sealed access keys and policies, and all functions that change a user."""
+"""Users with their encrypted access keys and policies, and all functions that change a user."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _KEY_ID = re.compile(r"[A-Za-z0-9_]{16,128}")
 
 
 class AccessKey(Base, frozen=True):
-    """`secret` is sealed with the cluster's key; `created` in seconds since the epoch."""
+    """`secret` is encrypted with the cluster's key; `created` in seconds since the epoch."""
 
     id: str
     secret: bytes

@@ -30,7 +30,7 @@ def access_of(auth: str, cluster_id: str, data: Path, key_file: Path | None, cre
         return Access()
     path = Path(named or default_key_file(cluster_id)).absolute()
     if path.resolve().is_relative_to(data.resolve()):
-        raise CommandError(f"The key file {path} must not lie in the data directory, whose secrets it seals.")
+        raise CommandError(f"The key file {path} must not lie in the data directory, whose secrets it encrypts.")
     keyring_at(path, SystemRandom())
     file = "" if credentials is None else str(credentials.absolute())
     return Access("off" if auth == "off" else "warn" if auth == "warn" else "enforce", str(path), file)

@@ -65,7 +65,7 @@ class SnapshotRules:
         state.missing.give_up()
 
     def lose_state(self, now: float) -> Effects:
-        """Marks the applied state as missing until `restored` or `installed` is called."""
+        """The applied state counts as missing until `restored` or `installed` is called."""
         state = self._state
         effects = EffectsBuilder()
         if state.leading is not None or state.ballot is not None:

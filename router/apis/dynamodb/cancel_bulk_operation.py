@@ -18,7 +18,7 @@ from trizone.router.transfers.transfer import BULK_PUT
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Mark the job. Its worker stops at the next heartbeat, and written items stay."""
+    """Flag the job. Its worker stops at the next heartbeat, and written items stay."""
     arn = body["BulkOperationArn"]
 
     async def run() -> bytes:

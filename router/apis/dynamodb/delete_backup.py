@@ -31,13 +31,13 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             )
         if is_being_restored(arn, context):
             raise ApiError("BackupInUseException", f"Backup is being used to restore table: {arn}")
-        marked = await context.catalog.change_record(BACKUPS, key, mark)
+        deleted = await context.catalog.change_record(BACKUPS, key, as_deleted)
         await context.catalog.change_record(BACKUPS, key, lambda _: None)
-        if marked is None or marked.deleted_by != context.operation_id():
+        if deleted is None or deleted.deleted_by != context.operation_id():
             raise backup_not_found(arn)
         return orjson.dumps(describe_backup(arn, backup, "DELETED"))
 
-    def mark(backup: Backup | None) -> Backup | None:
+    def as_deleted(backup: Backup | None) -> Backup | None:
         return backup and replace(backup, deleted_by=backup.deleted_by or context.operation_id())
 
     return Work(run)

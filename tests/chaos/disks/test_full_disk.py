@@ -186,7 +186,7 @@ def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, t
 def test_stores_are_not_trusted_after_their_volume_was_mounted_again(disks, tmp_path, kind):
     disk, container = tmp_path / "disk", tmp_path / "container"
     disks.mount(kind, disk, 320)
-    stop_files.mark_running(LocalDisk(), str(disks.outside(disk)))
+    stop_files.record_running(LocalDisk(), str(disks.outside(disk)))
     container.mkdir()
     disks.run("mount", "--bind", disk, container)
     assert stop_files.last_stop(LocalDisk(), str(disks.outside(container))) is stop_files.LastStop.PROCESS_CRASHED

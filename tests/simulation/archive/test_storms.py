@@ -75,10 +75,10 @@ HISTORY_MUTANTS = {
     "a rolled-back cluster trusts the archive": {
         "autoadmin.archive.claim.FolderClaim._compare_claims": _nothing,
         "autoadmin.archive.claim.FolderClaim.knows": lambda *_: True,
-        "storagenode.followers.archive_feed.ArchiveFeed._continues": lambda *_: True,
+        "storagenode.feeds.archive_feed.ArchiveFeed._continues": lambda *_: True,
     },
     "a node accepts the cursor of another log": {
-        "storagenode.followers.archive_feed.ArchiveFeed._continues": lambda *_: True
+        "storagenode.feeds.archive_feed.ArchiveFeed._continues": lambda *_: True
     },
     "a copy deletes without a grace period": {"autoadmin.archive.sweep.Sweeper._has_expired": lambda *_: True},
     "the sweep forgets backups": {"autoadmin.archive.sweep.Sweeper._add_backups": _nothing},

@@ -29,7 +29,7 @@ from trizone.replication.leadership import Leadership
 from trizone.replication.messages import Append, AppendReply, Entry, VoteRequest
 from trizone.replication.replica import Replica
 from trizone.router.context import RequestContext
-from trizone.storagenode.catalog_updates import CatalogFollower
+from trizone.storagenode.catalog_updates import CatalogUpdates
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.flusher import Flusher
@@ -366,7 +366,7 @@ def drop_by_absence() -> Iterator[None]:
     """A node drops replicas that an update of the catalog does not name."""
 
     def make(original: Any) -> Any:
-        def follow(self: CatalogFollower, change: CatalogUpdate) -> None:
+        def follow(self: CatalogUpdates, change: CatalogUpdate) -> None:
             original(self, change)
             named = {partition.id for partition in change.partitions}
             for hosted in self._replicas:
@@ -375,7 +375,7 @@ def drop_by_absence() -> Iterator[None]:
 
         return follow
 
-    with patched(CatalogFollower, "follow", make):
+    with patched(CatalogUpdates, "follow", make):
         yield
 
 

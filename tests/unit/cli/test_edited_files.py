@@ -13,7 +13,7 @@ from trizone.cli.user import read_policy
 from trizone.cluster.configuration import parse_settings, read_settings
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.https import HttpsContext
-from trizone.cluster.security.secrets import SealError, check_private, make_key_file, read_keyring
+from trizone.cluster.security.secrets import SecretError, check_private, make_key_file, read_keyring
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError
@@ -50,8 +50,8 @@ def test_policy(save):
 def test_key_file(save, tmp_path):
     original = tmp_path / "key"
     make_key_file(original, SystemRandom())
-    sealed = read_keyring(original).seal(b"secret", "purpose", SystemRandom())
-    assert read_keyring(save(original.read_text())).open(sealed, "purpose") == b"secret"
+    encrypted = read_keyring(original).encrypt(b"secret", "purpose", SystemRandom())
+    assert read_keyring(save(original.read_text())).decrypt(encrypted, "purpose") == b"secret"
 
 
 def test_certificates(tmp_path):
@@ -71,7 +71,7 @@ def test_a_syntax_error_in_settings_names_its_line(line):
 
 
 def test_a_syntax_error_in_credentials_names_its_line_and_no_secret(save):
-    with pytest.raises(SealError, match="line 2") as raised:
+    with pytest.raises(SecretError, match="line 2") as raised:
         read_credentials(save("[users.app]\nkeys = { TRIZEXAMPLEEXAMPLE01 = hunter2 }\n"))
     assert "hunter2" not in str(raised.value)
 
@@ -97,6 +97,6 @@ def test_an_unknown_variable_gets_a_hint():
 
 
 def test_the_printed_chmod_command_is_quoted():
-    with pytest.raises(SealError) as raised:
+    with pytest.raises(SecretError) as raised:
         check_private("my $files/key", 0o644)
     assert shlex.split(str(raised.value).partition(": ")[2]) == ["chmod", "600", "my $files/key"]

@@ -154,7 +154,7 @@ def test_names_are_neither_markup_nor_escape_sequences(capsys: pytest.CaptureFix
 async def test_a_survey_finds_nodes_through_one_seed_and_leaves_the_users_out() -> None:
     catalog = _catalog()
     catalog.version = 1
-    catalog.users.add(name="root", definition=b"sealed secret")
+    catalog.users.add(name="root", definition=b"encrypted secret")
     for node in catalog.nodes:
         node.address = f"node:{node.node}"
 
@@ -168,4 +168,4 @@ async def test_a_survey_finds_nodes_through_one_seed_and_leaves_the_users_out() 
     survey = await take_survey(WithoutAutoAdmin(), "c", "us-east-1", ["admin:1"], ["node:1"])
     assert (len(survey.reports), survey.members) == (3, {"admin:1": None})
     assert b"orders" in survey.catalog
-    assert b"sealed secret" not in survey.catalog
+    assert b"encrypted secret" not in survey.catalog

@@ -15,7 +15,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import AccessKey, User, decode_user, encode_user
 
 ALLOW = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"dynamodb:*","Resource":"*"}]}'
-KEY = AccessKey("TRIZAAAAAAAAAAAAAAAA", b"sealed", 1.0)
+KEY = AccessKey("TRIZAAAAAAAAAAAAAAAA", b"encrypted", 1.0)
 
 
 def empty() -> Catalog:

@@ -45,7 +45,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import raise_for_error
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.runtime.random_source import SystemRandom
-from trizone.cluster.security.secrets import SealError, read_keyring
+from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.table import Table
@@ -99,7 +99,7 @@ async def restore_cluster(
     copy, backups = entry.readable(), await backups_of(store, entry.readable())
     if at is not None and not entry.is_latest:
         raise CommandError(f"The backup {name} has only its own time: leave out the name or --time.")
-    users, tables = _resealed(copy.users, settings, keys), _tables_at(copy, at)
+    users, tables = _reencrypted(copy.users, settings, keys), _tables_at(copy, at)
     await _check_region(store, copy, settings.region)
     plans, earlier = [], {}
     for table in tables:
@@ -159,7 +159,7 @@ def _tables_at(copy: CatalogCopy, at: int | None) -> list[Table]:
     return tables
 
 
-def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> list[User]:
+def _reencrypted(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> list[User]:
     """The users with their secrets under this cluster's key."""
     if keys.drop or not any(user.keys for user in users):
         if keys.file is not None and not keys.file.is_file():
@@ -167,18 +167,20 @@ def _resealed(users: tuple[User, ...], settings: RouterSettings, keys: Keys) -> 
         return [replace(user, keys=()) for user in users]
     if keys.file is None:
         raise CommandError(
-            "The users' secret keys are sealed: name the former cluster's key file with --key-file, or restore the "
+            "The users' secret keys are encrypted: name the former cluster's key file with --key-file, or restore the "
             "users --without-keys."
         )
     random = SystemRandom()
     try:
         old = read_keyring(keys.file)
-        secrets = {key.id: old.open(key.secret, key.id) for user in users for key in user.keys}
-    except SealError as error:
+        secrets = {key.id: old.decrypt(key.secret, key.id) for user in users for key in user.keys}
+    except SecretError as error:
         raise CommandError(str(error)) from None
     new = keyring_at(key_file_of(settings, None), random)
     return [
-        replace(user, keys=tuple(replace(key, secret=new.seal(secrets[key.id], key.id, random)) for key in user.keys))
+        replace(
+            user, keys=tuple(replace(key, secret=new.encrypt(secrets[key.id], key.id, random)) for key in user.keys)
+        )
         for user in users
     ]
 

@@ -25,7 +25,7 @@ COPY_AGAIN_S: Final = 600.0
 
 
 class CatalogCopy(msgspec.Struct, frozen=True):
-    """What users have defined in a cluster. Their secret keys are sealed."""
+    """What users have defined in a cluster. Their secret keys are encrypted."""
 
     root: str
     time: float

@@ -1,4 +1,4 @@
-"""Encrypts (seals) secrets at rest with the cluster's key, which is stored outside all data directories.
+"""Encrypts secrets at rest with the cluster's key, which is stored outside all data directories.
 
 Signature Version 4 needs the secrets themselves, so they cannot be hashed. The catalog stores each one encrypted with
 AES-256-GCM under the operator's key and bound to its access key. A stolen data directory or catalog reveals none.
@@ -35,8 +35,8 @@ _NONCE_BYTES = 12
 _HEAD_BYTES = 1 + _TAG_BYTES + _NONCE_BYTES
 
 
-class SealError(Exception):
-    """A key file or a sealed secret that cannot be used; the text is one plain sentence."""
+class SecretError(Exception):
+    """A key file or an encrypted secret that cannot be used; the text is one plain sentence."""
 
 
 class Keyring:
@@ -45,56 +45,56 @@ class Keyring:
     def __init__(self, keys: Sequence[bytes]) -> None:
         self._ciphers = [(sha256(key).digest()[:_TAG_BYTES], AESGCM(key)) for key in keys]
 
-    def seal(self, secret: bytes, about: str, random: RandomSource) -> bytes:
+    def encrypt(self, secret: bytes, about: str, random: RandomSource) -> bytes:
         """Encrypt `secret`. Decryption needs the same associated data, `about`."""
         tag, cipher = self._ciphers[0]
         nonce = random.bytes(_NONCE_BYTES)
         return _VERSION + tag + nonce + cipher.encrypt(nonce, secret, about.encode())
 
-    def open(self, sealed: bytes, about: str) -> bytes:
-        """Decrypt a sealed secret. Raises SealError."""
-        if len(sealed) < _HEAD_BYTES or sealed[:1] != _VERSION:
-            raise SealError("A sealed secret is damaged.")
-        tag, nonce = sealed[1 : 1 + _TAG_BYTES], sealed[1 + _TAG_BYTES : _HEAD_BYTES]
+    def decrypt(self, encrypted: bytes, about: str) -> bytes:
+        """Decrypt a secret. Raises SecretError."""
+        if len(encrypted) < _HEAD_BYTES or encrypted[:1] != _VERSION:
+            raise SecretError("An encrypted secret is damaged.")
+        tag, nonce = encrypted[1 : 1 + _TAG_BYTES], encrypted[1 + _TAG_BYTES : _HEAD_BYTES]
         for known, cipher in self._ciphers:
             if known == tag:
                 try:
-                    return cipher.decrypt(nonce, sealed[_HEAD_BYTES:], about.encode())
+                    return cipher.decrypt(nonce, encrypted[_HEAD_BYTES:], about.encode())
                 except InvalidTag:
-                    raise SealError(
-                        "A sealed secret is damaged, or is not of the access key that it stands with."
+                    raise SecretError(
+                        "An encrypted secret is damaged, or is not of the access key that it stands with."
                     ) from None
-        raise SealError("A secret was sealed with a key that is not in the key file.")
+        raise SecretError("A secret was encrypted with a key that is not in the key file.")
 
 
 # --- key files ---
 
 
 def read_keyring(path: str | Path) -> Keyring:
-    """The keys in a file that only its owner, and perhaps its group, may read. Raises SealError."""
+    """The keys in a file that only its owner, and perhaps its group, may read. Raises SecretError."""
     try:
         with open(path, "rb") as file:
             mode, lines = os.fstat(file.fileno()).st_mode, decode_text(file.read()).splitlines()
     except OSError as error:
-        raise SealError(f"The key file {path} cannot be read: {error.strerror}.") from None
+        raise SecretError(f"The key file {path} cannot be read: {error.strerror}.") from None
     except TextError:
-        raise SealError(f"{path} is not a key file of Trizone.") from None
+        raise SecretError(f"{path} is not a key file of Trizone.") from None
     check_private(path, mode)
     keys = [_key(line, path) for line in lines if line.strip() and not line.startswith("#")]
     if not keys:
-        raise SealError(f"The key file {path} has no key.")
+        raise SecretError(f"The key file {path} has no key.")
     return Keyring(keys)
 
 
 def check_private(path: str | Path, mode: int) -> None:
-    """Raises SealError if the file is world-readable or world-writable."""
+    """Raises SecretError if the file is world-readable or world-writable."""
     if stat.S_IMODE(mode) & 0o007:
         command = shlex.join(["chmod", "600", str(path)])
-        raise SealError(f"{path} holds secrets and is open to everybody on this machine: {command}")
+        raise SecretError(f"{path} holds secrets and is open to everybody on this machine: {command}")
 
 
 def make_key_file(path: Path, random: RandomSource) -> None:
-    """Create a file with one new key. Raises SealError, also if the file exists."""
+    """Create a file with one new key. Raises SecretError, also if the file exists."""
     line = f"{PREFIX} {base64.b64encode(random.bytes(KEY_BYTES)).decode()}\n"
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -104,7 +104,7 @@ def make_key_file(path: Path, random: RandomSource) -> None:
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
-        raise SealError(f"The key file {path} cannot be made: {error.strerror}.") from None
+        raise SecretError(f"The key file {path} cannot be made: {error.strerror}.") from None
 
 
 def _key(line: str, path: str | Path) -> bytes:
@@ -114,7 +114,7 @@ def _key(line: str, path: str | Path) -> bytes:
     except binascii.Error:
         key = b""
     if prefix != PREFIX or len(key) != KEY_BYTES:
-        raise SealError(f"{path} is not a key file of Trizone.")
+        raise SecretError(f"{path} is not a key file of Trizone.")
     return key
 
 
@@ -131,14 +131,14 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
 
 def session_token(session: Session, access_key: str, keyring: Keyring, random: RandomSource) -> str:
     """The token that goes with the temporary `access_key`."""
-    sealed = keyring.seal(msgspec.msgpack.encode(session), f"session {access_key}", random)
-    return TOKEN_PREFIX + base64.urlsafe_b64encode(sealed).decode()
+    encrypted = keyring.encrypt(msgspec.msgpack.encode(session), f"session {access_key}", random)
+    return TOKEN_PREFIX + base64.urlsafe_b64encode(encrypted).decode()
 
 
 def open_session(token: str, access_key: str, keyring: Keyring) -> Session:
-    """Decode a token. Raises SealError unless this cluster issued it for this access key."""
+    """Decode a token. Raises SecretError unless this cluster issued it for this access key."""
     try:
-        sealed = base64.urlsafe_b64decode(token.removeprefix(TOKEN_PREFIX))
-        return msgspec.msgpack.decode(keyring.open(sealed, f"session {access_key}"), type=Session)
+        encrypted = base64.urlsafe_b64decode(token.removeprefix(TOKEN_PREFIX))
+        return msgspec.msgpack.decode(keyring.decrypt(encrypted, f"session {access_key}"), type=Session)
     except (binascii.Error, ValueError, msgspec.MsgspecError) as error:
-        raise SealError("The session token is none.") from error
+        raise SecretError("The session token is none.") from error

@@ -362,8 +362,8 @@ class Users:
     def put(self, *users: User) -> None:
         self.current = {user.id: CatalogUser(user, 1) for user in users}
 
-    def sealed(self, secret: str, about: str = ACCESS_KEY) -> AccessKey:
-        return AccessKey(ACCESS_KEY, self.keyring.seal(secret.encode(), about, SeededRandom(1)), 0.0)
+    def encrypted(self, secret: str, about: str = ACCESS_KEY) -> AccessKey:
+        return AccessKey(ACCESS_KEY, self.keyring.encrypt(secret.encode(), about, SeededRandom(1)), 0.0)
 
     def credentials(self, keyring: Keyring | None = None, now: float = NOW) -> Credentials:
         return Credentials(lambda: self.current, keyring or self.keyring, (), lambda: now)
@@ -377,20 +377,20 @@ def kind(credentials: Credentials, key: str = ACCESS_KEY, token: str = "") -> st
     return ""
 
 
-def test_a_sealed_secret_opens_with_its_key_for_its_access_key_only(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_encrypted_secret_decrypts_with_its_key_for_its_access_key_only(caplog: pytest.LogCaptureFixture) -> None:
     users = Users()
-    users.put(User("ada", 0.0, keys=(users.sealed(SECRET),)))
+    users.put(User("ada", 0.0, keys=(users.encrypted(SECRET),)))
     assert users.credentials().find(ACCESS_KEY, "").secret == SECRET.encode()
     assert kind(users.credentials(Keyring([b"x" * 32]))) == "UnrecognizedClientException"
-    users.put(User("ada", 0.0, keys=(users.sealed(SECRET, "another"),)))
+    users.put(User("ada", 0.0, keys=(users.encrypted(SECRET, "another"),)))
     assert kind(users.credentials()) == "UnrecognizedClientException"
     assert SECRET not in caplog.text
-    assert SECRET.encode() not in users.sealed(SECRET).secret
+    assert SECRET.encode() not in users.encrypted(SECRET).secret
 
 
 def test_keys_change_with_the_catalog() -> None:
     users = Users()
-    ada = User("ada", 0.0, keys=(users.sealed(SECRET),))
+    ada = User("ada", 0.0, keys=(users.encrypted(SECRET),))
     users.put(ada)
     credentials = users.credentials()
     assert kind(credentials) == ""
@@ -421,7 +421,7 @@ def test_sessions() -> None:
 def test_a_policy_that_cannot_be_read_allows_nothing() -> None:
     users = Users()
     bad = '{"Statement": [{"Effect": "Perhaps"}]}'
-    users.put(User("ada", 0.0, keys=(users.sealed(SECRET),), policies={"a": policy(allow()), "z": bad}))
+    users.put(User("ada", 0.0, keys=(users.encrypted(SECRET),), policies={"a": policy(allow()), "z": bad}))
     assert not may(users.credentials().find(ACCESS_KEY, "").account, "GetItem", GET)
 
 

@@ -50,7 +50,7 @@ def test_the_trash_deletes_the_oldest_stores_and_nothing_foreign(tmp_path):
 def test_attempts_to_start_on_a_full_disk_do_not_count_as_crashes():
     disk, stops = SimulatedDisk(), []
     disk.make_directory("data")
-    stop_files.mark_running(disk, "data")
+    stop_files.record_running(disk, "data")
     settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", auto_admins=())
 
     def start():

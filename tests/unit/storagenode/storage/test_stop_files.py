@@ -16,9 +16,9 @@ from trizone.storagenode.storage.stop_files import (
     count_start,
     discard_untrusted,
     last_stop,
-    mark_clean,
-    mark_running,
-    mark_steady,
+    record_clean,
+    record_running,
+    record_steady,
 )
 
 
@@ -35,8 +35,8 @@ def test_a_new_disk_never_ran(disk: SimulatedDisk) -> None:
 
 
 def test_a_clean_stop_is_known_after_a_crash_of_the_machine(disk: SimulatedDisk) -> None:
-    mark_running(disk, "data")
-    mark_clean(disk, "data")
+    record_running(disk, "data")
+    record_clean(disk, "data")
     disk.crash(Random(1))
     assert last_stop(disk, "data") is LastStop.CLEAN
 
@@ -52,21 +52,21 @@ def cut_after(disk: SimulatedDisk, steps: int) -> None:
 
     disk.fault = fault
     with suppress(OSError):
-        mark_running(disk, "data")
+        record_running(disk, "data")
     disk.fault = None
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_running_is_durable_before_the_first_write(disk: SimulatedDisk, seed: int) -> None:
-    mark_running(disk, "data")
-    mark_clean(disk, "data")
-    mark_running(disk, "data")
+    record_running(disk, "data")
+    record_clean(disk, "data")
+    record_running(disk, "data")
     disk.crash(Random(seed))
     assert last_stop(disk, "data") is LastStop.MACHINE_CRASHED
 
 
 def test_a_killed_process_is_not_a_crash_of_the_machine(disk: SimulatedDisk) -> None:
-    mark_running(disk, "data")
+    record_running(disk, "data")
     disk.kill()
     assert last_stop(disk, "data") is LastStop.PROCESS_CRASHED
 
@@ -77,13 +77,13 @@ def test_a_killed_process_is_not_a_crash_of_the_machine(disk: SimulatedDisk) -> 
 def test_a_power_cut_during_a_start_is_no_reason_to_trust(
     disk: SimulatedDisk, clean: bool, steps: int, seed: int
 ) -> None:
-    mark_running(disk, "data")
+    record_running(disk, "data")
     if clean:
-        mark_clean(disk, "data")
+        record_clean(disk, "data")
     disk.crash(Random(seed))
     cut_after(disk, steps)
     disk.crash(Random(seed))
-    # Until the clean mark is gone for good nothing was written, so that either answer is right.
+    # Until the clean file is gone for good nothing was written, so that either answer is right.
     allowed = {LastStop.MACHINE_CRASHED, LastStop.CLEAN} if clean and steps <= 7 else {LastStop.MACHINE_CRASHED}
     assert last_stop(disk, "data") in allowed
 
@@ -107,7 +107,7 @@ def test_only_trusted_environments_are_kept(stop: LastStop, kept: list[tuple[int
 
 def begin_life(disk: SimulatedDisk) -> LastStop:
     stop = last_stop(disk, "data")
-    mark_running(disk, "data")
+    record_running(disk, "data")
     count_start(disk, "data", stop)
     return stop
 
@@ -124,25 +124,25 @@ def test_a_process_that_keeps_crashing_trusts_its_stores_no_more(disk: Simulated
 def test_a_life_that_lasted_and_a_clean_stop_are_no_part_of_that(disk: SimulatedDisk) -> None:
     for _ in range(2 * UNSTEADY_MAX):
         begin_life(disk)
-        mark_steady(disk, "data")
+        record_steady(disk, "data")
         disk.kill()
         assert last_stop(disk, "data") is LastStop.PROCESS_CRASHED
     for _ in range(2 * UNSTEADY_MAX):
         begin_life(disk)
-        mark_clean(disk, "data")
+        record_clean(disk, "data")
         disk.kill()
         assert last_stop(disk, "data") is LastStop.CLEAN
 
 
 def test_a_volume_that_was_mounted_again_is_trusted_only_after_a_clean_stop(disk: SimulatedDisk) -> None:
-    mark_running(disk, "data")
+    record_running(disk, "data")
     disk.mounts += 1
     assert last_stop(disk, "data") is LastStop.MACHINE_CRASHED
-    mark_clean(disk, "data")
+    record_clean(disk, "data")
     assert last_stop(disk, "data") is LastStop.CLEAN
 
 
 def test_data_without_a_mount_mark_is_judged_by_the_boot_alone(disk: SimulatedDisk) -> None:
-    mark_running(disk, "data")
+    record_running(disk, "data")
     disk.remove("data/mount")
     assert last_stop(disk, "data") is LastStop.PROCESS_CRASHED
