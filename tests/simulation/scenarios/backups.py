@@ -38,8 +38,8 @@ SMALL = {
     "autoadmin.archive.writer.LISTED_RUNS": 3,
     "autoadmin.archive.sweep.SWEEP_S": 1.0,
     "autoadmin.archive.table_archiver.SETTLE_S": 1.0,
-    "storagenode.state.archive_reads.SLICE_ITEMS": 4,
-    "storagenode.state.change_slices.SLICE_ITEMS": 16,
+    "storagenode.state.changes.archive_reads.SLICE_ITEMS": 4,
+    "storagenode.state.changes.slices.SLICE_ITEMS": 16,
 }
 """Sizes with which a few seconds of writes lead to lists of runs, new snapshots and sweeps."""
 

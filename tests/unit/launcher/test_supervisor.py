@@ -163,8 +163,8 @@ async def test_a_child_that_cannot_be_started_yet_is_tried_again(tmp_path: Path)
 PARENT = """
 import os, subprocess, sys
 from trizone.launcher.parent import PARENT_VARIABLE
-child = "from trizone.launcher.parent import *; import signal
-die_with_parent(); print('up', flush=True); signal.pause()"
+child = "from trizone.launcher.parent import *; import signal; "
+child += "die_with_parent(); print('up', flush=True); signal.pause()"
 running = subprocess.Popen([sys.executable, "-c", child], env={**os.environ, PARENT_VARIABLE: str(os.getpid())})
 print(running.pid, flush=True)
 running.wait()

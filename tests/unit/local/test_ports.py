@@ -50,5 +50,5 @@ def test_clusters_that_start_at_once_get_different_ports(monkeypatch):
 def test_a_copy_of_a_starting_cluster_does_not_reuse_its_ports():
     wanted = {"node": ("listen",)}
     known = ports.choose(wanted, {})
-    copy = f"from trizone import ports; print(ports.choose({wanted}, {known})['node']['listen'])"
+    copy = f"from trizone.local import ports; print(ports.choose({wanted}, {known})['node']['listen'])"
     assert int(subprocess.check_output([sys.executable, "-c", copy])) != known["node"]["listen"]

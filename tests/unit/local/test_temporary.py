@@ -13,7 +13,7 @@ from trizone.local import temporary
 MAKER = """
 import signal, sys
 from pathlib import Path
-from trizone import temporary
+from trizone.local import temporary
 temporary.MEMORY, temporary.FREE_BYTES_MIN = Path(sys.argv[1]), 0
 with temporary.temporary_folder() as folder:
     print(folder, flush=True)

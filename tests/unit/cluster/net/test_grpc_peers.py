@@ -13,8 +13,8 @@ from trizone.cluster.net.transport import TransportError
 
 ECHO_SERVER = """
 import asyncio
-from cluster.grpc_transport import GrpcTransport
-from cluster.transport import Handlers
+from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.net.transport import Handlers
 
 async def echo(stream):
     while (message := await stream.receive()) is not None:

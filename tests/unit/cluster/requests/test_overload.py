@@ -5,13 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.support.fakes.router import ZERO, Refusal, refused, settle, silent, table, written
-from tests.unit.cluster.requests.executors import TABLE, make  # noqa: F401
+from tests.unit.cluster.requests.executors import TABLE
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.requests.retry_budget import TOKENS_MAX, TOKENS_PER_SECOND
 from trizone.cluster.wire import storage_pb2
-
-# ruff: noqa: F811
 
 
 def submit(world, operation, request_id="R1"):
