@@ -3,6 +3,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help up test test-full lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated clean
 
+INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
 READY_FOR_CONSOLE := .venv/.ready-for-console
 READY_FOR_UP := $(if $(findstring --console,$(ARGS)),$(READY_FOR_CONSOLE),$(READY_TO_RUN))
@@ -81,11 +82,11 @@ generated: $(READY_TO_DEVELOP)     ## docs/running/configuration.md and deploy/k
 clean:                             ## remove what the tools made; keeps data
 	tools/clean
 
-$(READY_TO_RUN): pyproject.toml trizone/dynamo/_item_scan.c
+$(READY_TO_RUN): $(INSTALLED_FROM)
 	tools/install run
 
-$(READY_FOR_CONSOLE): pyproject.toml trizone/dynamo/_item_scan.c
+$(READY_FOR_CONSOLE): $(INSTALLED_FROM)
 	tools/install console
 
-$(READY_TO_DEVELOP): pyproject.toml trizone/dynamo/_item_scan.c
+$(READY_TO_DEVELOP): $(INSTALLED_FROM)
 	tools/install develop

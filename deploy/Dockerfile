@@ -6,10 +6,11 @@ ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 FROM ${PYTHON_IMAGE} AS build
 RUN python3 -m venv /opt/trizone
 # What is needed first: it changes seldom.
-COPY pyproject.toml /source/
+COPY pyproject.toml constraints.txt /source/
 RUN python3 -c 'import tomllib; print(*tomllib.load(open("/source/pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")' \
         > /source/dependencies.txt \
-    && /opt/trizone/bin/pip install --no-cache-dir --disable-pip-version-check --requirement /source/dependencies.txt
+    && /opt/trizone/bin/pip install --no-cache-dir --disable-pip-version-check \
+        --constraint /source/constraints.txt --requirement /source/dependencies.txt
 COPY . /source/
 RUN /opt/trizone/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps /source \
     && /opt/trizone/bin/pip uninstall --yes --quiet pip setuptools

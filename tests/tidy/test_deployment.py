@@ -128,9 +128,10 @@ def test_the_image_is_built_by_old_engines_too() -> None:
     dockerfile = (ROOT / "deploy" / "Dockerfile").read_text()
     assert not re.search(r"--mount|--chmod|--link|<<", re.sub(r"^#.*$", "", dockerfile, flags=re.MULTILINE))
     assert re.search(r"^USER 10001:10001$", dockerfile, re.MULTILINE)
-    packages = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["packages"]["find"]["include"]
+    folders = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-dir"].values()
+    copied = " ".join(re.findall(r"^COPY (\w.*) \S+$", dockerfile, re.MULTILINE)).split()
     ignored = (ROOT / ".dockerignore").read_text().splitlines()
-    assert {f"!{package.rstrip('*')}" for package in packages} <= set(ignored)
+    assert {f"!{path}" for path in (*folders, *copied)} <= set(ignored)
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not here")
