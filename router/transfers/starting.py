@@ -12,6 +12,7 @@ from trizone.cluster.features import Feature
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.table import Table
 from trizone.formats.manifests import transfer_id
+from trizone.formats.reader import missing_library
 from trizone.router.context import RequestContext
 from trizone.router.tables.table_description import table_arn
 from trizone.router.transfers.transfer import Transfer
@@ -46,6 +47,8 @@ async def start_job(
         raise validation("This cluster has no buckets: give its routers the setting archive or s3_endpoint")
     if not context.catalog.topology.enabled(Feature.TRANSFERS):
         raise unavailable("This operation needs the new version on every process: finish the upgrade, then try again")
+    if advice := missing_library(request.get("InputS3Configuration", request).get("InputFormat")):
+        raise validation(advice)
     now = round(context.clock.wall(), 3)
     arn = table_arn(context.region, context.account_id, table.name)
     arn += f"/{kind}/{transfer_id(now, context.random.bytes(4))}"

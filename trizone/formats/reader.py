@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+from importlib.util import find_spec
 from typing import IO
 
 from trizone.formats.csv_rows import csv_rows
@@ -29,7 +30,16 @@ def read_rows(file: IO[bytes], options: ReadOptions) -> Rows:
         yield FileRow(line + 1, error=f"{error}; the rest of the file is skipped", malformed=True)
 
 
+def missing_library(file_format: str | None) -> str | None:
+    """What to install, if this process cannot read the format."""
+    if file_format == "ION" and not (find_spec("amazon") and find_spec("amazon.ion")):
+        return "Ion imports need amazon-ion: install C and C++ compilers, then pip install it in Trizone's environment"
+    return None
+
+
 def _rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
+    if advice := missing_library(options.format):
+        raise FileError(advice)
     if options.format == "ION":
         from trizone.formats.ion_rows import ion_rows  # the library is slow to import
 

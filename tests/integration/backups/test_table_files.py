@@ -224,3 +224,10 @@ def test_append_refuses_another_key_type_unless_it_is_guessed(client, table, tmp
     assert "has the type N, not S" in table(*command, "id:S")[1]
     assert client.scan(TableName=name, ConsistentRead=True)["Count"] == 1
     assert table(*command, "id")[0] == 0
+
+
+def test_without_the_ion_library_the_command_says_what_to_install(table, tmp_path, name, monkeypatch):
+    monkeypatch.setitem(sys.modules, "amazon.ion", None)
+    (tmp_path / "items.ion").write_text("{Item: {id: 1}}")
+    code, output = table("import", tmp_path, "--name", name)
+    assert (code, "need amazon-ion" in output) == (2, True)

@@ -8,6 +8,7 @@ import gzip
 import hashlib
 import json
 import re
+import sys
 import time
 import uuid
 
@@ -89,6 +90,23 @@ def test_an_export_obeys_its_filter(client, bucket, member, text, keys):
     assert json.loads(next(bucket.rglob("manifest-summary.json")).read_text())["exportType"] == "FULL_EXPORT"
     (file,) = bucket.rglob("*.gz")
     assert sorted(gzip.decompress(file.read_bytes()).decode().split()) == lines(keys).replace(" ", "").split()
+
+
+def test_without_the_ion_library_only_ion_imports_are_refused(client, bucket, monkeypatch):
+    monkeypatch.setitem(sys.modules, "amazon.ion", None)
+    table = new_table(client, 2)
+    request = {"TableArn": table, "S3Bucket": bucket.name, "ExportFormat": "ION"}
+    assert ended(client, client.export_table_to_point_in_time(**request))["ItemCount"] == 2
+    with pytest.raises(ClientError, match=r"ValidationException.*need amazon-ion"):
+        start_import(client, bucket.name, "in", InputFormat="ION")
+    with pytest.raises(ClientError, match=r"ValidationException.*need amazon-ion"):
+        client.start_bulk_put_items(
+            TableName=table,
+            InputS3Configuration={"S3Bucket": bucket.name, "InputFormat": "ION"},
+            OutputS3Configuration={"S3Bucket": bucket.name, "S3KeyPrefix": "out", "OutputType": ["ERROR"]},
+        )
+    (bucket / "in").write_text(lines([7]))
+    assert ended(client, start_import(client, bucket.name, "in"))["ImportedItemCount"] == 1
 
 
 def test_exports_are_idempotent_and_listed_newest_first(client):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import gzip
 import json
+import sys
 from random import Random
 
 import pytest
@@ -173,3 +174,8 @@ def test_csv_lines_that_all_reopen_a_quote_are_parsed_at_most_twice(monkeypatch)
     assert all("not valid CSV" in rows.pop(line) for line in range(1, 201))
     assert rows == {201: ITEM, 202: {"id": {"S": "2"}, "city": {"S": "two\nlines"}}}
     assert len(parsed) <= 2 * 203
+
+
+def test_without_the_ion_library_a_file_says_what_to_install(monkeypatch):
+    monkeypatch.setitem(sys.modules, "amazon.ion", None)
+    assert "need amazon-ion" in read("{Item: {id: 1}}", "ION")[1]

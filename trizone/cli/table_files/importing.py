@@ -21,7 +21,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.item import KEY_NAME_SIZE_MAX
 from trizone.dynamo.table import ScalarType, Table
 from trizone.errors import CommandError
-from trizone.formats.reader import read_rows
+from trizone.formats.reader import missing_library, read_rows
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.formats.streams import NOT_UTF8, compression_of
 from trizone.local.terminal import counted, printable
@@ -52,6 +52,9 @@ def import_table(client: ApiClient, arguments: argparse.Namespace) -> int:
 
 
 def _import(client: ApiClient, files: _Input, arguments: argparse.Namespace) -> int:
+    for kind in {kind for _, kind in files.source.files}:
+        if advice := missing_library(kind):
+            raise CommandError(f"{advice}.")
     given = files.schema()
     name = arguments.name or (given and given.request.get("TableName")) or files.source.name
     existing = _existing(client, name, given, append=arguments.append)
