@@ -28,6 +28,8 @@ from trizone.errors import CommandError
 from trizone.launcher.parent import die_with_parent
 from trizone.local.arguments import Parser
 
+__all__ = ["main"]
+
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 
 

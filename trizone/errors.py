@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+__all__ = ["CommandError"]
+
 
 class CommandError(Exception):
     """One plain sentence for the user.

@@ -33,6 +33,8 @@ from trizone.launcher.composition import zones_of
 from trizone.launcher.services import Services
 from trizone.local.temporary import temporary_folder
 
+__all__ = ["Cluster"]
+
 START_S = 10.0
 STOP_S = 10.0
 EXCHANGE_S = 0.1

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from trizone.faults import Faults
     from trizone.in_process import Cluster
 
+__all__ = ["trizone", "trizone_client", "trizone_cluster", "trizone_faults"]
+
 
 @pytest.fixture(scope="session")
 def trizone() -> Iterator[str]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
+__all__ = ["Cluster"]
+
 
 def __getattr__(name: str) -> Any:
     """Keeps the released `from trizone.cluster import Cluster` working, without loading it into every service."""
