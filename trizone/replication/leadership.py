@@ -166,7 +166,7 @@ class Leadership:
         first, second = self._progress
         other = second if peer == first else first
         own, others = self._progress.get(peer), self._progress[other]
-        if own is None or own.probing or others.probing or others.match < own.match:
+        if own is None or own.state != "replicating" or others.state != "replicating" or others.match < own.match:
             return None
         return None if own.next < self._log.memory_first else (other, others.match > own.match)
 
@@ -175,7 +175,7 @@ class Leadership:
         progress = self._progress.get(peer)
         if progress is None or progress.waits():
             return False
-        return progress.probing or progress.tell or progress.next <= self._log.last_position
+        return progress.state == "probing" or progress.tell or progress.next <= self._log.last_position
 
     def append_for(self, peer: int, max_bytes: int, commit: int) -> Append | Fetch | None:
         """The next message for a peer, or a request to read entries from the log.
@@ -187,8 +187,7 @@ class Leadership:
             return None
         progress = self._progress[peer]
         if progress.next < self._log.first_position:
-            progress.restart(self._log.first_position)
-            progress.lowest = True
+            progress.become_probing(self._log.first_position, lowest=True)
             return self._append(peer, progress, (), commit)
         if progress.next > self._log.last_position:
             return self._append(peer, progress, (), commit)
@@ -253,7 +252,7 @@ class Leadership:
         would delay the new leader's first request.
         """
         known = progress.match + 1 if progress.match else self.first_of_epoch
-        progress.restart(known if known >= self._log.first_position else self._log.last_position + 1)
+        progress.become_probing(known if known >= self._log.first_position else self._log.last_position + 1)
 
     def tell_held(self, durable: int, now: float) -> tuple[int, ...]:
         """Computes the position that all live full members hold. Returns the log replicas to notify."""
@@ -274,7 +273,7 @@ class Leadership:
     @property
     def installing(self) -> tuple[int, ...]:
         """The peers that need a snapshot, as far as is known."""
-        return tuple([peer for peer, progress in self._progress.items() if progress.installing])
+        return tuple([peer for peer, progress in self._progress.items() if progress.state == "installing"])
 
     @property
     def has_waiting_peers(self) -> bool:
@@ -282,7 +281,7 @@ class Leadership:
         if self._has_log_only:
             return True
         for progress in self._progress.values():  # noqa: SIM110  a generator would take twice the time
-            if progress.installing:
+            if progress.state == "installing":
                 return True
         return False
 
@@ -290,5 +289,5 @@ class Leadership:
         """Probes the peers that needed a snapshot again, and returns them."""
         peers = self.installing
         for peer in peers:
-            self._progress[peer].restart(self._progress[peer].match + 1)
+            self._progress[peer].become_probing(self._progress[peer].match + 1)
         return peers

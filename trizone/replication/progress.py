@@ -1,17 +1,20 @@
 """A leader's record of one peer's replication progress.
 
+The peer is in one of three states, each entered by one `become_` method:
+- probing: the point of divergence is unknown, and only one Append is in flight (`asked`). With `lowest`, the probe
+  starts at the leader's oldest entry;
+- replicating: it accepted an Append, and `next` is ahead of `match` by the entries in flight;
+- installing: it rejected the lowest Append, so it needs a snapshot, and receives nothing until the next probe.
+
 Invariants:
 - match < next; up to `match` the peer's log is durable and equal to the leader's;
-- while `probing`, the point of divergence is unknown, and only one Append is in flight (`asked`);
-- otherwise `next` is ahead of `match` by the entries in flight;
-- while `fetching` is set, entries from that position on are being read from the node's log for this peer;
-- `lowest`: the probe starts at the leader's oldest entry. If the peer rejects it, the peer is `installing` a snapshot
-  and receives nothing until the next probe.
+- while `fetching` is set, entries from that position on are being read from the node's log for this peer.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Literal
 
 
 @dataclass(slots=True)
@@ -20,17 +23,16 @@ class Progress:
 
     next: int
     match: int = 0
-    probing: bool = True
+    state: Literal["probing", "replicating", "installing"] = "probing"
     asked: bool = False
     fetching: int | None = None
     lowest: bool = False
-    installing: bool = False
     tell: bool = False
     """Whether to send an Append soon, even without entries, to deliver its other fields."""
 
     def waits(self) -> bool:
         """Whether sending is paused for a reply, a log read or a snapshot installation."""
-        return self.fetching is not None or self.installing or (self.probing and self.asked)
+        return self.fetching is not None or self.state == "installing" or (self.asked and self.state == "probing")
 
     def sent(self, last: int) -> None:
         """An Append left whose last entry (or previous position) is `last`."""
@@ -45,7 +47,9 @@ class Progress:
             self.match = match
         if self.next <= self.match:
             self.next, self.fetching = self.match + 1, None
-        self.probing = self.asked = self.lowest = self.installing = False
+        self.asked = False
+        if self.state != "replicating":
+            self._become_replicating()
         return news
 
     def refused(self, agreed: int) -> None:
@@ -54,11 +58,18 @@ class Progress:
         A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer's
         reply to the lowest Append corrects it.
         """
-        lowest = self.lowest
-        self.restart(max(self.match, min(self.next - 1, agreed)) + 1)
-        self.installing = lowest
+        position = max(self.match, min(self.next - 1, agreed)) + 1
+        if self.lowest:
+            self._become_installing(position)
+        else:
+            self.become_probing(position)
 
-    def restart(self, position: int) -> None:
+    def become_probing(self, position: int, *, lowest: bool = False) -> None:
         """Probe from `position` on."""
-        self.next, self.probing, self.asked, self.fetching = position, True, False, None
-        self.lowest = self.installing = False
+        self.state, self.next, self.lowest, self.asked, self.fetching = "probing", position, lowest, False, None
+
+    def _become_replicating(self) -> None:
+        self.state, self.lowest = "replicating", False
+
+    def _become_installing(self, position: int) -> None:
+        self.state, self.next, self.lowest, self.asked, self.fetching = "installing", position, False, False, None

@@ -146,9 +146,22 @@ def test_progress_never_falls_behind_its_match() -> None:
     progress.sent(14)
     assert progress.accepted(14)
     progress.refused(3)
-    assert (progress.match, progress.next, progress.probing) == (14, 15, True)
+    assert (progress.match, progress.next, progress.state) == (14, 15, "probing")
     assert not progress.accepted(12)
-    assert (progress.match, progress.next, progress.probing) == (14, 15, False)
+    assert (progress.match, progress.next, progress.state) == (14, 15, "replicating")
+
+
+def test_progress_installs_after_the_lowest_probe_is_refused() -> None:
+    """A late refusal may have caused this, so an acceptance ends it."""
+    progress = Progress(next=5)
+    progress.become_probing(20, lowest=True)
+    progress.sent(19)
+    progress.refused(3)
+    assert (progress.state, progress.waits()) == ("installing", True)
+    progress.accepted(19)
+    assert (progress.state, progress.next, progress.waits()) == ("replicating", 20, False)
+    progress.refused(3)
+    assert progress.state == "probing"
 
 
 def test_progress_probes_one_at_a_time() -> None:
@@ -157,5 +170,5 @@ def test_progress_probes_one_at_a_time() -> None:
     assert not progress.waits()
     progress.sent(9)
     assert progress.waits()
-    progress.restart(progress.match + 1)
+    progress.become_probing(progress.match + 1)
     assert (progress.next, progress.waits()) == (1, False)
