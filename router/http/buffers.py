@@ -9,6 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
+from trizone.router.http.messages import HttpRequest
+
 SMALL_BODY_BYTES: Final = 64 << 10
 """A body up to this size is always read at once."""
 SIZE_CLASSES: Final = (256 << 10, 1 << 20, 4 << 20)
@@ -96,6 +98,12 @@ class BodyIntake:
         else:
             size_class.waiting[reservation] = None
         return reservation
+
+    def hand_on(self, room: Reservation, request: HttpRequest, now: Callable[[], float]) -> None:
+        """A body has arrived. Its request keeps the room until it starts."""
+        room.has_arrived, request.is_refused = True, room.is_refused
+        request.waited = (now() if room.granted_at is None else room.granted_at) - room.asked_at
+        request.release = lambda: self.release(room, now())
 
     def release(self, reservation: Reservation, now: float) -> None:
         """The body's request has started or ended, or its connection has. Calling it again does nothing."""

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Protocol, cast
+from typing import Literal, Protocol, cast
 
 import httptools
 
@@ -87,7 +87,9 @@ class _Exchange:
 
 
 class HttpConnection(asyncio.BufferedProtocol):
-    """One client's connection."""
+    """Its state only moves forward, from open over finishing to discarding. Both later states close the connection
+    after the pending responses. While finishing, input is parsed but starts no request; then it is not parsed either.
+    """
 
     __slots__ = (
         "_address",
@@ -102,11 +104,10 @@ class HttpConnection(asyncio.BufferedProtocol):
         "_parser",
         "_pending",
         "_reading",
-        "_refused",
         "_room",
         "_secure",
         "_since",
-        "_stopping",
+        "_state",
         "_target",
         "_transport",
         "_unsent",
@@ -136,8 +137,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._in_head = True
         self._discarded = 0
         self._ended = False  # the client has half-closed
-        self._refused = False  # parsing has stopped: the rest is malformed or not allowed
-        self._stopping = False  # close after the pending responses
+        self._state: Literal["open", "finishing", "discarding"] = "open"
         self._reading = True
         self._writable = True
         self._since = server.now  # start of the wait that `look` times out
@@ -155,7 +155,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         if self.server.limits.opened(client):
             self._client = client
         else:
-            self._refused = True
+            self._become_discarding()
             self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
@@ -174,7 +174,7 @@ class HttpConnection(asyncio.BufferedProtocol):
     def eof_received(self) -> bool:
         """The client has half-closed: send the pending responses, then close."""
         self._ended = True
-        self._stopping = True
+        self._become_finishing()
         unanswered = [exchange for exchange in self._pending if exchange.request is not None]
         for exchange in unanswered:
             assert exchange.request is not None
@@ -210,7 +210,7 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def data_received(self, data: bytes | memoryview) -> None:
         """Process received bytes."""
-        if self._refused:
+        if self._state == "discarding":
             self._discard(len(data))
             return
         if self._in_head and not self._unused:
@@ -222,7 +222,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._stop_after(refusal(400, "The request is not HTTP/1.1."))
         if self._unused > self.server.headers_max:
             self._stop_after(refusal(400, "The headers are too long."))
-        if not self._in_head and not self._refused:
+        if not self._in_head and self._state != "discarding":  # type: ignore[comparison-overlap]
             self._make_room()
 
     # --- httptools ---
@@ -251,7 +251,7 @@ class HttpConnection(asyncio.BufferedProtocol):
     def on_headers_complete(self) -> None:
         """Check the size of the head. That of the body is checked if it does not arrive with the head."""
         self._in_head = False
-        if self._refused:
+        if self._state == "discarding":
             return
         headers_max = self.server.headers_max
         # The received bytes may include a body, so count exactly only if they could exceed the limit.
@@ -262,7 +262,7 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def on_body(self, body: bytes) -> None:
         """A part of the body."""
-        if self._refused:
+        if self._state == "discarding":
             return
         self._unused = 0
         self._body_size += len(body)
@@ -279,7 +279,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._in_head = True
         self._unused = 0
         self._since = self.server.now
-        if self._refused or self._stopping:
+        if self._state != "open":
             return
         parser = self._parser
         if parser.should_upgrade():
@@ -290,7 +290,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         exchange = _Exchange(self, self._headers, keep_alive, old)
         self._pending.append(exchange)
         if not exchange.keep_alive:
-            self._refused = True
+            self._become_discarding()
         if len(self._pending) >= PIPELINED_MAX:
             self._regulate()
         body = self._body[0] if len(self._body) == 1 else b"".join(self._body)
@@ -302,7 +302,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             parser.get_method(), self._target, self._headers, body, None, self._address, self._secure
         )
         if room is not None:
-            _hand_on(room, received, server)
+            server.intake.hand_on(room, received, server.clock.boottime)
             self._discarded = 0
             self._regulate()
         if server.limits.by_rate and not server.limits.take(self._client or "", server.clock.boottime()):
@@ -330,7 +330,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             exchange = pending.popleft()
             if transport is None:
                 continue
-            last = not exchange.keep_alive or (self._stopping and not pending)
+            last = not exchange.keep_alive or (self._state != "open" and not pending)
             lines = b"connection: close\r\n" if last else b"connection: keep-alive\r\n" if exchange.old else b""
             head, body = encode(answer, exchange.headers, self.server.preamble, lines + exchange.sharing)
             if len(body) < COPIED_BYTES_MAX:
@@ -357,7 +357,7 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def finish(self) -> None:
         """Close after the pending responses."""
-        self._stopping = True
+        self._become_finishing()
         if not self._pending and self._transport is not None:
             self._transport.close()
 
@@ -367,7 +367,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             self._transport.abort()
             _abandon(self.server, self._pending)
             self._pending.clear()
-            self._refused = True
+            self._become_discarding()
 
     def look(self, now: int, request_seconds: int, idle_seconds: int) -> None:
         """Close if the client has kept us waiting too long. `now` is in seconds."""
@@ -380,12 +380,18 @@ class HttpConnection(asyncio.BufferedProtocol):
         elif waited > (idle_seconds if self._in_head and not self._unused else request_seconds):
             self.abort()
 
+    def _become_finishing(self) -> None:
+        if self._state == "open":
+            self._state = "finishing"
+
+    def _become_discarding(self) -> None:
+        self._state = "discarding"
+
     def _stop_after(self, answer: HttpResponse) -> None:
         """Stop reading, and close after the pending responses and this one."""
-        if self._refused:
+        if self._state == "discarding":
             return
-        self._refused = True
-        self._stopping = True
+        self._become_discarding()
         self._release_body()
         exchange = _Exchange(self, self._headers, keep_alive=False, old=False)
         exchange.unread = True
@@ -486,10 +492,3 @@ def _abandon(server: ConnectionHost, exchanges: Iterable[_Exchange]) -> None:
         if exchange.request is not None:
             exchange.request.has_left = True
             server.abandon(exchange.request)
-
-
-def _hand_on(room: Reservation, request: HttpRequest, server: ConnectionHost) -> None:
-    """A body has arrived. Its request keeps the room until it starts."""
-    room.has_arrived, request.is_refused = True, room.is_refused
-    request.waited = (server.clock.boottime() if room.granted_at is None else room.granted_at) - room.asked_at
-    request.release = lambda: server.intake.release(room, server.clock.boottime())
