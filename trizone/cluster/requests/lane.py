@@ -1,9 +1,7 @@
 """The stream from this process to one storage node: requests go out in batches, replies come back by id.
 
-A message costs the same for 1 request as for 30. Requests submitted in one loop iteration, or during a send, therefore
-share the next batch. Only large numbers are split, so that the node can start early. Writes are also held
-while earlier writes are in flight, until they fill a message. Each message with writes costs up to three log flushes
-and four messages between nodes, so fewer, fuller messages lower the latency of all.
+Requests submitted in one loop iteration, or during a send, share the next batch. Writes are also held while earlier
+writes are in flight. `SendPolicy` says when either have waited enough.
 """
 
 from __future__ import annotations
@@ -21,6 +19,7 @@ from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.requests.call import PlainPut, may_be_dropped
 from trizone.cluster.requests.messages import gathers, message_of, reads
 from trizone.cluster.requests.pending import PendingRequest
+from trizone.cluster.requests.send_policy import PART_MIN, SendPolicy
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 
@@ -31,18 +30,6 @@ BATCH_BYTES_MAX = 1 << 18
 SMALL_BYTES = 16 << 10
 LARGE_BYTES_AT_ONCE = 1 << 20
 """Larger requests leave behind the small ones, and only so many bytes at a time, so that later small ones pass too."""
-
-PARTS = 3
-"""Reads are sent in thirds of the clients' concurrency, even in the middle of a loop iteration. The node then processes
-one part while this process prepares the others. Held writes are released at that share too.
-"""
-PART_MIN, PART_MAX = 8, 64
-HALF_MIN = 32
-"""Writes are sent in halves of at least this many. The nodes replicate one while this process prepares the other."""
-HOLD_SECONDS = 0.02
-"""The longest time that a write is held, plus one executor tick. Earlier writes may be stuck on an unavailable
-partition.
-"""
 
 _log = logging.getLogger(__name__)
 
@@ -78,9 +65,7 @@ class Lane:
         self._enabled = enabled
         self._broken: Callable[[Lane], None] | None = broken
         self._writes: list[int] = []  # ids of gathered writes that were sent; the last of them may be unanswered
-        self._writes_sent_at = 0.0
-        self._under_way = PARTS * PART_MAX  # a slowly decaying maximum
-        self._part = PART_MAX
+        self._policy = SendPolicy()
         self._last_id = 0
         self._large: deque[PendingRequest] = deque()
         self._cancelled: list[int] = []
@@ -92,7 +77,7 @@ class Lane:
         """Send `request` with the next batch, or with the next writes."""
         if self._writes and gathers(request.call):
             self.held.append(request)
-            if len(self.held) >= HALF_MIN and len(self.held) >= self._under_way // PARTS:
+            if len(self.held) >= self._policy.held_max:
                 self._release()  # enough for a full message, which the leader decides while it replicates the last
             return
         if not self.waiting:
@@ -100,9 +85,9 @@ class Lane:
                 self.heard_at = self._clock.boottime()
             self._wake()
         self.waiting.append(request)
-        if len(self.waiting) < self._part or self._sender is None:
+        if len(self.waiting) < self._policy.read_part or self._sender is None:
             return
-        if reads(request.call) or len(self.waiting) >= max(HALF_MIN, self._under_way // 2):
+        if reads(request.call) or len(self.waiting) >= self._policy.write_part:
             self._sender.send_now()
 
     def answered(self) -> None:
@@ -117,8 +102,8 @@ class Lane:
                     self._sender.send_now()
 
     def look_after(self, now: float) -> None:
-        """Send the writes that have been held for `HOLD_SECONDS`."""
-        if self.held and now - self._writes_sent_at >= HOLD_SECONDS:
+        """Send the writes that have been held for long enough."""
+        if self.held and self._policy.ends_hold(now):
             self._release()
 
     def _release(self) -> None:
@@ -194,9 +179,7 @@ class Lane:
     def _messages(self) -> list[bytes]:
         """The queued requests as serialized batches, usually one."""
         waiting, self.waiting = self.waiting, []
-        self._under_way = max(len(self.unanswered) + len(waiting) + len(self.held), self._under_way * 31 // 32)
-        third = self._under_way // PARTS + 1  # rounded up, to leave no remainder
-        self._part = min(max(PART_MIN, third), PART_MAX)
+        self._policy.sending(len(self.unanswered) + len(waiting) + len(self.held))
         messages = [self._serialized(requests) for requests in self._due(waiting)]
         if self._cancelled:
             cancelled, self._cancelled = self._cancelled, []
@@ -238,7 +221,7 @@ class Lane:
         self.unanswered.update(message.requests)
         if writes := [id_ for id_, request in message.requests.items() if gathers(request.call)]:
             self._writes += writes
-            self._writes_sent_at = now
+            self._policy.writes_sent_at = now
         return message.data
 
 
