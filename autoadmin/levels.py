@@ -23,7 +23,7 @@ _log = logging.getLogger(__name__)
 
 
 class Levels:
-    """`watchers` holds the latest request of each open watch; the service maintains it."""
+    """`watchers` holds the latest request of each open watch; `CatalogWatches` maintains it."""
 
     def __init__(self, control: Control, member: AdminMember, adoption: Adoption) -> None:
         self.watchers: dict[Stream, admin_pb2.WatchRequest] = {}

@@ -20,20 +20,21 @@ from trizone.autoadmin.calls.nodes import Nodes
 from trizone.autoadmin.calls.records import RecordCalls
 from trizone.autoadmin.calls.tables import Tables
 from trizone.autoadmin.calls.users import Users
-from trizone.autoadmin.catalog.changes import with_node
-from trizone.autoadmin.catalog_sender import CatalogSender
+from trizone.autoadmin.catalog_watches import CatalogWatches
 from trizone.autoadmin.consensus.gathering import Gathering
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.consensus.state import StateStore
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_current_jobs
-from trizone.autoadmin.levels import Levels, caller_name
+from trizone.autoadmin.levels import Levels
+from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
 from trizone.autoadmin.plans.planner import Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
-from trizone.cluster.catalog.convert import node_from_wire, update_to_wire
+from trizone.autoadmin.strangers import Strangers
+from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
@@ -51,11 +52,10 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.settings import AutoAdminSettings
-from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2
 
 DECIDE_SECONDS = 1.0
 """How long a call waits for a leader to be elected before it is redirected."""
-STRANGERS_MAX = 1_000  # peers from other clusters that are logged
 
 _log = logging.getLogger(__name__)
 
@@ -94,12 +94,13 @@ class AutoAdmin:
         self._periodic += [*capacity_tasks(self.admission, settings, clock), *self.splits.tasks, *self.archive.tasks]
         self._users = Users(self._control, self._adoption, settings.cluster_id)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
-        self._sessions: dict[int, Stream] = {}  # by node; the newest counts
+        self._strangers = strangers = Strangers(settings.cluster_id)
+        tasks = self._member.tasks
+        self._sessions = NodeSessions(self._control, self._adoption, self._levels, strangers, self.splits, tasks)
+        self._watches = CatalogWatches(self._control, self._levels, strangers, tasks)
         self._streams: dict[Stream, None] = {}
         self._decided = asyncio.Event()
         self._control.listen(self._decided.set)
-        self._strangers: set[tuple[str, str]] = set()
-        self._told_removed: set[int] = set()
         self._server: Server | None = None
 
     @property
@@ -236,8 +237,8 @@ class AutoAdmin:
             },
             streams={
                 **faults.streams,
-                "Node/Session": partial(self._served, self._session),
-                "Admin/Watch": partial(self._served, self._watch),
+                "Node/Session": partial(self._served, self._sessions.serve),
+                "Admin/Watch": partial(self._served, self._watches.serve),
             },
         )
 
@@ -267,118 +268,9 @@ class AutoAdmin:
             with suppress(TransportError):
                 await stream.send(self._elsewhere().SerializeToString())
 
-    # --- storage nodes ---
-
-    async def _session(self, stream: Stream) -> None:
-        """A node's session: reports come up, the whole catalog and then every change go down."""
-        message = await stream.receive()
-        if message is None:
-            return
-        first = node_pb2.Report.FromString(message)
-        if self._is_stranger(first.cluster_id, f"storage node {first.node.name} at {first.node.address}"):
-            return
-        if first.unchanged or first.partial:
-            return  # the full report was lost; the next session sends it again
-        node = first.node.node
-        if node in self._control.topology.former_nodes:
-            await self._tell_removed(first, stream)
-            return
-        if await self._refuse_old_node(first, stream):
-            return
-        if (older := self._sessions.get(node)) is not None:
-            older.close()
-        self._sessions[node] = stream
-        sender = CatalogSender(self._control, stream, 0, 0)
-        pushing: asyncio.Task[None] | None = None
-        try:
-            await self._take_report(first)
-            _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
-            pushing = self._member.tasks.restarting("catalog_push", sender.run)
-            while (message := await stream.receive()) is not None:
-                report = node_pb2.Report.FromString(message)
-                if await self._refuse_old_node(first, stream):
-                    break
-                if (report.unchanged or report.partial) and node not in self._control.view.nodes:
-                    break  # the view has lost this node; its next session sends a full report
-                if report.unchanged:
-                    if self._sessions.get(node) is stream:
-                        self._control.heard(report)
-                        await self._adoption.consider()
-                    continue
-                if self._sessions.get(node) is stream:
-                    await self._take_report(report)
-                if report.catalog_version == 0:  # the node could not apply the delta: resend the whole catalog
-                    sender.restart(0, 0)
-        finally:
-            if pushing is not None:
-                pushing.cancel()
-            if self._sessions.get(node) is stream:
-                del self._sessions[node]
-                self._control.lost(node)
-                _log.info("storage node %s is gone", first.node.name, extra={"node": node})
-
-    async def _refuse_old_node(self, report: node_pb2.Report, stream: Stream) -> bool:
-        """Refuse a node that is too old, unless its copy shows that this catalog is about to be replaced."""
-        if (report.catalog_epoch, report.catalog_version) > self._control.topology.at:
-            return False
-        return await self._levels.refuse(stream, f"storage node {report.node.name}", report.supported_level)
-
-    async def _tell_removed(self, report: node_pb2.Report, stream: Stream) -> None:
-        """Notify a removed node of its removal, and ignore its reports until it closes the stream."""
-        if report.node.node not in self._told_removed:
-            self._told_removed.add(report.node.node)
-            _log.warning("storage node %s is refused: it was removed from the cluster", report.node.name)
-        with suppress(TransportError):
-            await stream.send(self._control.difference(0, 0))
-            while await stream.receive() is not None:
-                pass
-
-    async def _take_report(self, report: node_pb2.Report) -> None:
-        """A registered node's report waits for no change of the catalog, or a queue of them would silence the node."""
-        self._control.heard(report)
-        await self._adoption.consider()
-        if not self._adoption.needed:
-            place = node_from_wire(report.node)
-            if with_node(self._control.catalog, place) is not None:
-                await self._control.change(lambda catalog: with_node(catalog, place))
-            self.splits.heard(report)
-
-    # --- routers ---
-
-    async def _watch(self, stream: Stream) -> None:
-        """Send the watcher's missing changes, then each new one. The watcher may resend its version at any time."""
-        sender: CatalogSender | None = None
-        pushing: asyncio.Task[None] | None = None
-        try:
-            while (message := await stream.receive()) is not None:
-                request = admin_pb2.WatchRequest.FromString(message)
-                if self._is_stranger(request.cluster_id, f"watcher {request.router.name}"):
-                    return
-                self._levels.watchers[stream] = request
-                if sender is None:
-                    sender = CatalogSender(self._control, stream, request.epoch, request.version)
-                    tell = partial(self._tell, sender, stream, request)
-                    pushing = self._member.tasks.restarting("catalog_push", tell)
-                else:
-                    sender.restart(request.epoch, request.version)
-        finally:
-            if pushing is not None:
-                pushing.cancel()
-            self._levels.watchers.pop(stream, None)
-
-    async def _tell(self, sender: CatalogSender, stream: Stream, request: admin_pb2.WatchRequest) -> None:
-        """Push the catalog to a router, unless it lists no storage node.
-
-        After auto-admin loses its disk, the empty catalog would make routers deny all tables until a copy is adopted.
-        """
-        with suppress(NotLeader):
-            await self._control.until(lambda topology: bool(topology.nodes))
-            if not await self._levels.refuse(stream, caller_name(request), request.supported_level):
-                await sender.run()
-
     async def _refresh(self, message: bytes) -> bytes:
         request = admin_pb2.WatchRequest.FromString(message)
-        if self._is_stranger(request.cluster_id, "a caller of Admin/Refresh"):
+        if self._strangers.refuse(request.cluster_id, "a caller of Admin/Refresh"):
             return common_pb2.CatalogUpdate(cluster_id=self._settings.cluster_id).SerializeToString()
         if not await self._leads() or not self._member.may_read:
             return self._elsewhere().SerializeToString()
@@ -387,7 +279,7 @@ class AutoAdmin:
 
     async def _status(self, message: bytes) -> bytes:
         request = admin_pb2.StatusRequest.FromString(message)
-        if self._is_stranger(request.cluster_id, "a caller of Admin/Status"):
+        if self._strangers.refuse(request.cluster_id, "a caller of Admin/Status"):
             return admin_pb2.StatusReply().SerializeToString()
         live = self._control.live()
         return admin_pb2.StatusReply(
@@ -399,13 +291,3 @@ class AutoAdmin:
             archive=self.archive.status(),
             loads=self.splits.loads(),
         ).SerializeToString()
-
-    def _is_stranger(self, cluster_id: str, who: str) -> bool:
-        """Whether a peer belongs to another cluster. Each is logged only once, because it retries forever."""
-        own = self._settings.cluster_id
-        if cluster_id == own:
-            return False
-        if (cluster_id, who) not in self._strangers and len(self._strangers) < STRANGERS_MAX:
-            self._strangers.add((cluster_id, who))
-            _log.error("%s is refused: it is of cluster %s, and this auto-admin of %s", who, cluster_id, own)
-        return True

@@ -1,0 +1,57 @@
+"""The leader's end of the watches by which routers follow the catalog."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+
+from trizone.autoadmin.catalog_sender import CatalogSender
+from trizone.autoadmin.consensus.member import NotLeader
+from trizone.autoadmin.executor import Control
+from trizone.autoadmin.levels import Levels, caller_name
+from trizone.autoadmin.strangers import Strangers
+from trizone.cluster.net.transport import Stream
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import admin_pb2
+
+
+class CatalogWatches:
+    """Keeps the latest request of each open watch in `levels.watchers`."""
+
+    def __init__(self, control: Control, levels: Levels, strangers: Strangers, tasks: Tasks) -> None:
+        self._control = control
+        self._levels = levels
+        self._strangers = strangers
+        self._tasks = tasks
+
+    async def serve(self, stream: Stream) -> None:
+        """Send the watcher's missing changes, then each new one. The watcher may resend its version at any time."""
+        sender: CatalogSender | None = None
+        pushing: asyncio.Task[None] | None = None
+        try:
+            while (message := await stream.receive()) is not None:
+                request = admin_pb2.WatchRequest.FromString(message)
+                if self._strangers.refuse(request.cluster_id, f"watcher {request.router.name}"):
+                    return
+                self._levels.watchers[stream] = request
+                if sender is None:
+                    sender = CatalogSender(self._control, stream, request.epoch, request.version)
+                    tell = partial(self._tell, sender, stream, request)
+                    pushing = self._tasks.restarting("catalog_push", tell)
+                else:
+                    sender.restart(request.epoch, request.version)
+        finally:
+            if pushing is not None:
+                pushing.cancel()
+            self._levels.watchers.pop(stream, None)
+
+    async def _tell(self, sender: CatalogSender, stream: Stream, request: admin_pb2.WatchRequest) -> None:
+        """Push the catalog to a router, unless it lists no storage node.
+
+        After auto-admin loses its disk, the empty catalog would make routers deny all tables until a copy is adopted.
+        """
+        with suppress(NotLeader):
+            await self._control.until(lambda topology: bool(topology.nodes))
+            if not await self._levels.refuse(stream, caller_name(request), request.supported_level):
+                await sender.run()

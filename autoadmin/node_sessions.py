@@ -1,0 +1,117 @@
+"""The leader's end of the storage nodes' sessions."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+
+from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.catalog.changes import with_node
+from trizone.autoadmin.catalog_sender import CatalogSender
+from trizone.autoadmin.executor import Control
+from trizone.autoadmin.levels import Levels
+from trizone.autoadmin.splits.service import SplitControl
+from trizone.autoadmin.strangers import Strangers
+from trizone.cluster.catalog.convert import node_from_wire
+from trizone.cluster.net.transport import Stream, TransportError
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import node_pb2
+
+_log = logging.getLogger(__name__)
+
+
+class NodeSessions:
+    """Each node has one session: a newer one replaces it."""
+
+    def __init__(
+        self,
+        control: Control,
+        adoption: Adoption,
+        levels: Levels,
+        strangers: Strangers,
+        splits: SplitControl,
+        tasks: Tasks,
+    ) -> None:
+        self._control = control
+        self._adoption = adoption
+        self._levels = levels
+        self._strangers = strangers
+        self._splits = splits
+        self._tasks = tasks
+        self._sessions: dict[int, Stream] = {}  # by node
+        self._told_removed: set[int] = set()
+
+    async def serve(self, stream: Stream) -> None:
+        """A node's session: reports come up, the whole catalog and then every change go down."""
+        message = await stream.receive()
+        if message is None:
+            return
+        first = node_pb2.Report.FromString(message)
+        if self._strangers.refuse(first.cluster_id, f"storage node {first.node.name} at {first.node.address}"):
+            return
+        if first.unchanged or first.partial:
+            return  # the full report was lost; the next session sends it again
+        node = first.node.node
+        if node in self._control.topology.former_nodes:
+            await self._tell_removed(first, stream)
+            return
+        if await self._refuse_old_node(first, stream):
+            return
+        if (older := self._sessions.get(node)) is not None:
+            older.close()
+        self._sessions[node] = stream
+        sender = CatalogSender(self._control, stream, 0, 0)
+        pushing: asyncio.Task[None] | None = None
+        try:
+            await self._take_report(first)
+            _log.info("storage node %s (%s) is here", first.node.name, first.node.zone, extra={"node": node})
+            pushing = self._tasks.restarting("catalog_push", sender.run)
+            while (message := await stream.receive()) is not None:
+                report = node_pb2.Report.FromString(message)
+                if await self._refuse_old_node(first, stream):
+                    break
+                if (report.unchanged or report.partial) and node not in self._control.view.nodes:
+                    break  # the view has lost this node; its next session sends a full report
+                if report.unchanged:
+                    if self._sessions.get(node) is stream:
+                        self._control.heard(report)
+                        await self._adoption.consider()
+                    continue
+                if self._sessions.get(node) is stream:
+                    await self._take_report(report)
+                if report.catalog_version == 0:  # the node could not apply the delta: resend the whole catalog
+                    sender.restart(0, 0)
+        finally:
+            if pushing is not None:
+                pushing.cancel()
+            if self._sessions.get(node) is stream:
+                del self._sessions[node]
+                self._control.lost(node)
+                _log.info("storage node %s is gone", first.node.name, extra={"node": node})
+
+    async def _refuse_old_node(self, report: node_pb2.Report, stream: Stream) -> bool:
+        """Refuse a node that is too old, unless its copy shows that this catalog is about to be replaced."""
+        if (report.catalog_epoch, report.catalog_version) > self._control.topology.at:
+            return False
+        return await self._levels.refuse(stream, f"storage node {report.node.name}", report.supported_level)
+
+    async def _tell_removed(self, report: node_pb2.Report, stream: Stream) -> None:
+        """Notify a removed node of its removal, and ignore its reports until it closes the stream."""
+        if report.node.node not in self._told_removed:
+            self._told_removed.add(report.node.node)
+            _log.warning("storage node %s is refused: it was removed from the cluster", report.node.name)
+        with suppress(TransportError):
+            await stream.send(self._control.difference(0, 0))
+            while await stream.receive() is not None:
+                pass
+
+    async def _take_report(self, report: node_pb2.Report) -> None:
+        """A registered node's report waits for no change of the catalog, or a queue of them would silence the node."""
+        self._control.heard(report)
+        await self._adoption.consider()
+        if not self._adoption.needed:
+            place = node_from_wire(report.node)
+            if with_node(self._control.catalog, place) is not None:
+                await self._control.change(lambda catalog: with_node(catalog, place))
+            self._splits.heard(report)
