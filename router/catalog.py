@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from trizone.cluster.catalog.splits import SPLIT_METHOD
-from trizone.cluster.catalog.topology import Partition
-from trizone.cluster.clients.admin import NoLeaderError, raise_for_error
-from trizone.cluster.clients.catalog import CHANGE_TIMEOUT, CatalogClient
-from trizone.cluster.wire import admin_pb2
-from trizone.dynamo.errors import resource_not_found, unavailable
+from trizone.cluster.clients.catalog import CatalogClient
+from trizone.dynamo.errors import resource_not_found
 from trizone.dynamo.table import Table
 
 _UNUSABLE = ("CREATING", "DELETING")
@@ -30,16 +26,6 @@ class RouterCatalog(CatalogClient):
         if table is None:
             raise resource_not_found()
         return table
-
-    async def split(self, partition: Partition, job: str) -> None:
-        """Order a split at the partition's median, as the job with this id. Raises ApiError."""
-        request = admin_pb2.SplitRequest(
-            cluster_id=self._cluster_id, job=job, table=partition.table, partition=partition.id
-        )
-        try:
-            raise_for_error(await self._admin.call(SPLIT_METHOD, request, admin_pb2.RecordReply, CHANGE_TIMEOUT))
-        except NoLeaderError:
-            raise unavailable("No auto-admin answers") from None
 
 
 def table_name(name: str) -> str:

@@ -111,4 +111,4 @@ async def drop_partial_table(run: JobRun) -> None:
     await catalog.refresh()
     table = catalog.topology.table_named(definition.name)
     if table is not None and table.loading and table.table_id == definition.table_id:
-        await catalog.delete_table(table.name, catalog.topology.tables[table.id].version)
+        await catalog.changes.delete_table(table.name, catalog.topology.tables[table.id].version)

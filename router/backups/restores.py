@@ -54,7 +54,7 @@ async def start_restore(
         _check_free(name, table_id, backup_arn, context)
         new = Job(RESTORE, 0, name, now).with_details(Restore(source, definition, summary))
         await _create_table(new, restore_job_id(table_id), context)
-        job = await catalog.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
+        job = await catalog.changes.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
     elif not (job.running or job.table):
         raise _exists(name)
     restore = job.details(Restore)
@@ -72,7 +72,7 @@ async def _create_table(job: Job, job_id: str, context: RequestContext) -> None:
     restore = job.details(Restore)
     try:
         record = CatalogRecord(JOBS.key(job_id), JOBS.encode(job))
-        await context.catalog.create_table(while_loading(restore.definition), record)
+        await context.catalog.changes.create_table(while_loading(restore.definition), record)
     except ApiError as error:
         if error.type == "ResourceInUseException":
             raise _exists(restore.definition.name) from None

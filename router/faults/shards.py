@@ -26,7 +26,7 @@ async def split_shards(fault: Fault, catalog: RouterCatalog) -> None:
         jobs = {f"{SPLIT_JOB}-{parent.id}-{catalog.topology.version}": parent for parent in parents}
         async with asyncio.timeout(SPLIT_SECONDS):
             for job, parent in jobs.items():
-                await catalog.split(parent, job)
+                await catalog.changes.split(parent, job)
             for job in jobs:
                 await _await_job(catalog, job)
     except ApiError as error:

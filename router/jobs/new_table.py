@@ -14,7 +14,7 @@ async def create_table(run: JobRun, definition: Table) -> Table:
     """The job's table, created on the first call. Auto-admin recognises a repeated creation by its `table_id`."""
     if not run.job.table:
         try:
-            created = await run.context.catalog.create_table(definition)
+            created = await run.context.catalog.changes.create_table(definition)
         except ApiError as error:
             if error.type == "ResourceInUseException":
                 raise JobFailedError("TableAlreadyExists", "Table already exists") from None
@@ -32,6 +32,6 @@ async def open_table(run: JobRun, **settings: object) -> None:
         if table.status != "ACTIVE":
             raise unavailable("The table's partitions have no leaders yet")
         try:
-            await catalog.update_table(table.name, encode_table(table), table.schema_version, record.version)
+            await catalog.changes.update_table(table.name, encode_table(table), table.schema_version, record.version)
         except Conflict:
             await catalog.refresh()

@@ -100,7 +100,7 @@ class JobRunner:
             return replace(seen, owner=self._owner, heartbeat=seen.heartbeat + 1, attempts=attempts)
 
         try:
-            job = await self._context.catalog.change_record(JOBS, job_id, claim)
+            job = await self._context.catalog.changes.change_record(JOBS, job_id, claim)
             # A worker must not start on a catalog so old that it lacks the job's table.
             current = job == JOBS.get(self._context.catalog.topology.records, job_id)
             if job is not None and current and job.running and job.owner == self._owner:

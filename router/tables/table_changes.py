@@ -43,7 +43,7 @@ async def change_table(
             await _wait_for_new_index(table, context)
             continue
         try:
-            return await context.catalog.update_table(
+            return await context.catalog.changes.update_table(
                 table.name, encode_table(changed), record.table.schema_version, record.version
             )
         except Conflict:

@@ -284,7 +284,7 @@ class Coordinator:
         if (table := catalog.topology.internal_table(ledger.PURPOSE)) is None:
             await catalog.refresh()
             table = catalog.topology.internal_table(ledger.PURPOSE)
-        return table or await catalog.create_table(ledger.ledger_table(self._context.clock.wall()))
+        return table or await catalog.changes.create_table(ledger.ledger_table(self._context.clock.wall()))
 
     async def _ledger_if_available(self) -> Table | None:
         """None while no ledger exists and no auto-admin can create it: one partition can do without."""

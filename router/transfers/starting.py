@@ -65,7 +65,7 @@ async def start_job(
     if len(job.detail) > DETAIL_BYTES_MAX:
         raise validation(f"Invalid Request: The parameters are larger than {DETAIL_BYTES_MAX} bytes")
     job_id, _ = _slot(kind, request["ClientToken"], context)
-    return await context.catalog.change_record(JOBS, job_id, lambda stored: stored or job) or job
+    return await context.catalog.changes.change_record(JOBS, job_id, lambda stored: stored or job) or job
 
 
 def _slot(kind: str, token: str, context: RequestContext) -> tuple[str, Job | None]:

@@ -8,7 +8,6 @@ from typing import Final
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
-from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Table, encode_table
 
@@ -36,10 +35,6 @@ class RegionCatalog(CatalogClient):
         tables = [topology.table_named(name) for name in topology.table_names()]
         return [table for table in tables if table is not None and table.region]
 
-    async def drop_tombstones(self, tables: list[int]) -> None:
-        """Drop the tombstones of these deleted tables. Raises ApiError."""
-        await self._submit("Admin/DropTombstones", admin_pb2.TableRequest(tombstones=tables))
-
 
 async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Table], Table]) -> Table | None:
     """Apply `change` to the table by compare-and-set, retrying on conflict.
@@ -55,7 +50,7 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
         if changed == record.table:
             return changed
         try:
-            await catalog.update_table(name, encode_table(changed), record.table.schema_version, record.version)
+            await catalog.changes.update_table(name, encode_table(changed), record.table.schema_version, record.version)
         except Conflict:
             await asyncio.sleep(PAUSE_SECONDS)
             await catalog.refresh()

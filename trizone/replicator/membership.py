@@ -121,7 +121,7 @@ class RegionMembership:
         now = self._clock.wall()
         streams = tuple(msgspec.structs.replace(stream, enabled=now) for stream in table.streams)
         try:
-            await self._catalog.create_table(msgspec.structs.replace(table, created=now, streams=streams))
+            await self._catalog.changes.create_table(msgspec.structs.replace(table, created=now, streams=streams))
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
         _log.info("table %s is made here, as %s asked", told.name, request.region)
@@ -267,7 +267,7 @@ class RegionMembership:
             return
         try:
             # Another replicator may have deleted it already, and the name may belong to a new table.
-            await self._catalog.delete_table(table.name, record.version)
+            await self._catalog.changes.delete_table(table.name, record.version)
         except ApiError as error:
             if self._troubles.get(table.name) != error.message:
                 _log.warning("table %s cannot be deleted: %s", table.name, error.message)

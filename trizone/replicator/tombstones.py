@@ -76,7 +76,7 @@ class Tombstones:
         delivered = [id_ for id_, record in held.items() if self._is_delivered(record.table)]
         if delivered:
             try:
-                await self._catalog.drop_tombstones(delivered)
+                await self._catalog.changes.drop_tombstones(delivered)
             except ApiError as error:
                 _log.debug("tombstones stay for now: %s", error.message)
 

@@ -23,7 +23,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         job_id, _ = await find_job(BULK_PUT, arn, context)
-        await context.catalog.change_record(JOBS, job_id, _cancelling)
+        await context.catalog.changes.change_record(JOBS, job_id, _cancelling)
         return orjson.dumps({"BulkOperationArn": arn, "BulkOperationStatus": "CANCELLING"})
 
     return Work(run)

@@ -40,7 +40,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     table = table_of(body, context)
 
     async def run() -> bytes:
-        made = await context.catalog.create_table(with_dated_shards(table, None, context.catalog.topology))
+        made = await context.catalog.changes.create_table(with_dated_shards(table, None, context.catalog.topology))
         description = describe_created(made, context.region, context.account_id, context.clock.wall())
         return orjson.dumps({"TableDescription": description})
 

@@ -31,8 +31,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             )
         if is_being_restored(arn, context):
             raise ApiError("BackupInUseException", f"Backup is being used to restore table: {arn}")
-        deleted = await context.catalog.change_record(BACKUPS, key, as_deleted)
-        await context.catalog.change_record(BACKUPS, key, lambda _: None)
+        deleted = await context.catalog.changes.change_record(BACKUPS, key, as_deleted)
+        await context.catalog.changes.change_record(BACKUPS, key, lambda _: None)
         if deleted is None or deleted.deleted_by != context.operation_id():
             raise backup_not_found(arn)
         return orjson.dumps(describe_backup(arn, backup, "DELETED"))

@@ -35,7 +35,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 lambda: find_table(body["TableName"], context), lambda newest: leaving(newest, now), context
             )
         else:
-            dropped = await context.catalog.delete_table(table.name)
+            dropped = await context.catalog.changes.delete_table(table.name)
         description = describe_deleted(dropped, context.region, context.account_id, now, items, size)
         return orjson.dumps({"TableDescription": description})
 

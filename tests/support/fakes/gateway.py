@@ -110,3 +110,4 @@ class Unchangeable(PlanCatalog):
         raise unavailable("no auto-admin")
 
     create_table = update_table = delete_table = _away
+    changes = property(lambda self: self)

@@ -39,6 +39,7 @@ class Catalog:
 
     def __init__(self, *tables: Table, later: tuple[Table, ...] = (), conflicts: int = 0) -> None:
         self.later, self.conflicts = later, conflicts
+        self.changes = self
         self.version = 1
         self.topology = Topology()
         self.submitted: list[tuple[int, int]] = []

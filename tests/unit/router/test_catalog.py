@@ -252,10 +252,10 @@ async def test_changes_of_tables(world: World) -> None:
     admin = await world.admin(update(7, "t"))
     made: Table = table("t", id_=100)
     admin.answer = admin_pb2.TableReply(table=table_to_wire(made, 7), epoch=1, version=7)
-    assert await world.catalog.create_table(table("t", id_=0)) == made
+    assert await world.catalog.changes.create_table(table("t", id_=0)) == made
     assert world.catalog.table("t").id == 100  # visible here by the time of the answer
-    await world.catalog.update_table("t", b"{}", 3)
-    await world.catalog.delete_table("t")
+    await world.catalog.changes.update_table("t", b"{}", 3)
+    await world.catalog.changes.delete_table("t")
     assert [(name, request.name, request.schema_version) for name, request in admin.asked] == [
         ("CreateTable", "t", 0),
         ("UpdateTable", "t", 3),
@@ -269,17 +269,17 @@ async def test_auto_admins_error_is_the_clients(world: World) -> None:
     admin = await world.admin(update(1), "b:1")  # "a:1" is dead: the next one is asked
     admin.answer = admin_pb2.TableReply(error_type="ResourceInUseException", error_message="Table already exists: t")
     with pytest.raises(ApiError) as raised:
-        await world.catalog.create_table(table("t"))
+        await world.catalog.changes.create_table(table("t"))
     assert (raised.value.type, raised.value.status) == ("ResourceInUseException", 400)
     admin.answer = admin_pb2.TableReply(error_type="InternalServerError", error_message="x")
     with pytest.raises(ApiError) as raised:
-        await world.catalog.delete_table("t")
+        await world.catalog.changes.delete_table("t")
     assert raised.value.status == 500
 
 
 async def test_without_auto_admin_tables_cannot_be_changed(world: World) -> None:
     with pytest.raises(ApiError) as raised:
-        await world.catalog.delete_table("t")
+        await world.catalog.changes.delete_table("t")
     assert (raised.value.type, raised.value.status) == ("ServiceUnavailable", 503)
 
 
@@ -316,14 +316,14 @@ async def test_a_change_goes_to_the_member_that_leads_and_waits_for_one(
     candidate = await world.admin(update(5, "one"), "b:1")
     follower.answer = admin_pb2.TableReply(not_leader=True, leader="b:1")
     candidate.answer = admin_pb2.TableReply(not_leader=True)
-    changing = asyncio.create_task(world.catalog.create_table(table("one", id_=100)))
+    changing = asyncio.create_task(world.catalog.changes.create_table(table("one", id_=100)))
     while len(candidate.asked) < 3:  # noqa: ASYNC110 (the fake counts, it tells of nothing)
         await asyncio.sleep(0)
     assert not changing.done()
     candidate.answer = admin_pb2.TableReply(table=table_to_wire(table("one", id_=100), 5), epoch=1, version=5)
     assert (await changing).id == 100
     asked = len(follower.asked)
-    await world.catalog.create_table(table("one", id_=100))
+    await world.catalog.changes.create_table(table("one", id_=100))
     assert len(follower.asked) == asked, "who led last is asked first"
 
 
@@ -343,7 +343,7 @@ async def test_a_failed_compare_and_set_raises_conflict(world: World) -> None:
     admin = await world.admin(update(1))
     admin.answer = admin_pb2.TableReply(error_type="Conflict")
     with pytest.raises(Conflict):
-        await world.catalog.update_table("t", b"{}", 1)
+        await world.catalog.changes.update_table("t", b"{}", 1)
 
 
 async def test_a_change_in_doubt_is_repeated_only_if_the_caller_allows_it(world: World) -> None:

@@ -1,4 +1,4 @@
-"""A process's copy of catalog and topology, and the calls that change tables.
+"""A process's copy of catalog and topology.
 
 Auto-admin may be down for any time. The copy then stays in use, and storage nodes supply theirs (`Node/Catalog`) to a
 process that starts meanwhile. Of several copies, the one with the highest (epoch, version) counts.
@@ -8,29 +8,25 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from google.protobuf.message import DecodeError
 from msgspec import MsgspecError
 
-from trizone.cluster.catalog.convert import record_to_wire, table_from_wire, update_from_wire
-from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value
+from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology, UpdateRefused
-from trizone.cluster.clients.admin import AdminClient, NoLeaderError, Updates, raise_for_error
+from trizone.cluster.clients.admin import AdminClient, NoLeaderError, Updates
 from trizone.cluster.clients.archive import ArchiveClient
-from trizone.cluster.clients.records import RecordClient
+from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
-from trizone.dynamo.errors import unavailable
-from trizone.dynamo.table import Table, encode_table
 
 BACKOFF_MIN = 0.1
 BACKOFF_MAX = 2.0
 REFRESH_TIMEOUT = 0.3
 """Seconds that a request waits for a newer catalog before it uses the local copy."""
-CHANGE_TIMEOUT = 15.0
 COPY_TIMEOUT = 2.0
 """Seconds that a peer has to send the catalog while no request waits for it."""
 VISIBLE_TIMEOUT = 5.0
@@ -39,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 
 class CatalogClient:
-    """This process's view of tables, partitions and nodes, and the calls that change tables.
+    """This process's view of tables, partitions and nodes. `changes` has the calls that change them.
 
     `auto_admins` and `seeds` (storage nodes) are addresses. `record` identifies this watcher to auto-admin. `start`
     begins the watch.
@@ -56,7 +52,7 @@ class CatalogClient:
         self._transport = transport
         self._cluster_id = cluster_id
         self._admin = AdminClient(transport, auto_admins)
-        self._records = RecordClient(self._admin, cluster_id)
+        self.changes = CatalogChanges(self._admin, cluster_id, self._catch_up)
         self.archive = ArchiveClient(self._admin, cluster_id)
         self._seeds = list(seeds)
         self._record = record
@@ -131,60 +127,6 @@ class CatalogClient:
             self._refreshing = asyncio.create_task(self._ask())
             self._refreshing.add_done_callback(self._refreshed)
         return await asyncio.shield(self._refreshing)
-
-    # --- changing tables ---
-
-    async def create_table(self, table: Table, record: CatalogRecord | None = None) -> Table:
-        """Create `table`, whose id auto-admin assigns. Returns the catalog's version once this process sees it.
-
-        A new `record` is stored in the same change, except by release 288832b. Raises ApiError: auto-admin's, or
-        `ServiceUnavailable` when none answers.
-        """
-        wire = None if record is None else record_to_wire(record)
-        request = admin_pb2.TableRequest(name=table.name, definition=encode_table(table), record=wire)
-        reply = await self._submit("Admin/CreateTable", request)
-        return table_from_wire(reply.table).table
-
-    async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:
-        """Replace the table's definition by compare-and-set on `schema_version` and, unless 0, the record's version.
-        Raises as `create_table` does, and Conflict if either version has changed.
-        """
-        reply = await self._submit(
-            "Admin/UpdateTable",
-            admin_pb2.TableRequest(
-                name=name,
-                definition=definition,
-                schema_version=schema_version,
-                table_version=table_version,
-            ),
-        )
-        return table_from_wire(reply.table).table
-
-    async def delete_table(self, name: str, table_version: int = 0) -> Table:
-        """Delete the table and return its last description. Raises as `update_table` does."""
-        reply = await self._submit("Admin/DeleteTable", admin_pb2.TableRequest(name=name, table_version=table_version))
-        return table_from_wire(reply.table).table
-
-    async def change_record(
-        self, kind: RecordKind[Value], record_id: str, modify: Callable[[Value | None], Value | None]
-    ) -> Value | None:
-        """As `RecordClient.change`, and wait until this copy shows the result."""
-        value = await self._records.change(kind, record_id, modify)
-        await self._catch_up(*self._records.visible_at)
-        return value
-
-    async def _submit(self, method: str, request: admin_pb2.TableRequest) -> admin_pb2.TableReply:
-        """Send a change to auto-admin, and wait until this copy shows it."""
-        request.cluster_id = self._cluster_id
-        try:
-            async with asyncio.timeout(CHANGE_TIMEOUT):
-                reply = await self._admin.call(method, request, admin_pb2.TableReply, CHANGE_TIMEOUT)
-        except (NoLeaderError, TimeoutError):
-            _log.warning("no auto-admin answered %s as the leader", method)
-            raise unavailable("No auto-admin answers: tables cannot be changed now, reads and writes go on") from None
-        raise_for_error(reply)
-        await self._catch_up(reply.epoch, reply.version)
-        return reply
 
     async def _catch_up(self, epoch: int, version: int) -> None:
         if not (self.watching and await self.wait_for(epoch, version, REFRESH_TIMEOUT)):
