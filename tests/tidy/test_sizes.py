@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 import ast
-import re
 from collections import Counter
 
 from tests.tidy.sources import PACKAGES, ROOT, python_files, tree
 
 SOURCE_LINES_MAX = 500
 TEST_LINES_MAX = 600
-METHODS_MAX = 30
+PUBLIC_METHODS_MAX = 20
+LARGE_CLASSES = {
+    "autoadmin/executor.py:Control": "the one writer of the catalog, with the view of the nodes that its plans need",
+    "router/partiql/build.py:_Builder": "the parser calls one method for each rule of the grammar",
+    "storagenode/log/node_log.py:NodeLog": "each kind of record has its methods, and all share one order on disk",
+    "storagenode/replicas/hosted.py:HostedReplica": "the one shell that performs a replica's effects",
+    "trizone/faults.py:Faults": "a public interface with one method for each kind of fault",
+    "trizone/replication/leadership.py:Leadership": "lease, hand-over and progress begin and end with one epoch",
+    "trizone/replication/replica.py:Replica": "the core's interface: its events, and read-only views of its state",
+    "trizone/replication/state.py:State": "the data that the core's parts share, with the values derived from it",
+}
+"""The classes that may have more, and why."""
 MODULES_MAX = 25
 ONE_FILE_PER_OPERATION = "router/apis/"
 
@@ -43,23 +53,22 @@ def methods_of(node, classes):
     return names
 
 
-def grammar_rules():
-    grammar = (ROOT / "router/partiql/grammar.py").read_text()
-    return {*re.findall(r"^\s*[?!]*([a-z_]+)\s*:", grammar, re.MULTILINE), *re.findall(r"-> ([a-z_]+)", grammar)}
+def public_methods_of(node, classes):
+    return {name for name in methods_of(node, classes) if not name.startswith("_")}
 
 
-def test_no_class_has_too_many_methods():
+def test_only_the_listed_classes_have_many_public_methods():
     by_file = {path: classes_in(tree(path)) for path in python_files(*PACKAGES)}
     everywhere = {name: node for classes in by_file.values() for name, node in classes.items()}
-    exempt = {"router/partiql/build.py": grammar_rules()}
-    counts = {
-        (path, name): len(methods_of(node, everywhere | classes) - exempt.get(path, set()))
+    assert LARGE_CLASSES.keys() == {
+        f"{path}:{name}"
         for path, classes in by_file.items()
         for name, node in classes.items()
+        if len(public_methods_of(node, everywhere | classes)) > PUBLIC_METHODS_MAX
     }
-    assert not {place: count for place, count in counts.items() if count > METHODS_MAX}
 
 
-def test_inherited_methods_count():
-    classes = classes_in(ast.parse("class A:\n def a(s): ...\nclass B(m.A[int]): ...\nclass C(B):\n def c(s): ..."))
-    assert methods_of(classes["C"], classes) == {"a", "c"}
+def test_inherited_methods_count_and_private_ones_do_not():
+    source = "class A:\n def a(s): ...\nclass B(m.A[int]):\n def _b(s): ...\nclass C(B):\n def c(s): ..."
+    classes = classes_in(ast.parse(source))
+    assert public_methods_of(classes["C"], classes) == {"a", "c"}
