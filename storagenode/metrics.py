@@ -49,7 +49,7 @@ class StorageNodeMetrics(Collector):
         yield _gauge("disk_short_of_space", "1 while growing writes are refused.", int(node.short_of_space))
         yield _gauge("incarnation", "How often the node has started.", node.identity.incarnation)
         yield _gauge("catalog_version", "Version of the catalog in use.", node.topology.version)
-        yield from _index_metrics(node.propagation.lags())
+        yield from _index_metrics(node.feeds.indexes.lags())
         yield _counter("flushes", "Flushes of the log.", node.flusher.flushes)
         yield _counter("flushed_bytes", "Bytes written to the log.", node.flusher.flushed_bytes)
         yield node.flusher.seconds.family("trizone_storagenode_flush_seconds", "Time that a flush of the log took.")
@@ -59,11 +59,15 @@ class StorageNodeMetrics(Collector):
         yield from _snapshot_metrics(node)
         yield from replica_metrics(node)
         yield from table_metrics(node)
-        yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.taken)
-        yield _counter("snapshots_installed", "Replicas brought back by a snapshot.", node.installer.installed)
-        yield _counter("snapshot_sent_bytes", "Bytes of snapshots sent to followers.", node.source.sent_bytes)
-        yield _counter("snapshot_received_bytes", "Bytes of snapshots from leaders.", node.installer.fetched_bytes)
-        scrub = node.scrub
+        yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
+        yield _counter(
+            "snapshots_installed", "Replicas brought back by a snapshot.", node.snapshots.installer.installed
+        )
+        yield _counter("snapshot_sent_bytes", "Bytes of snapshots sent to followers.", node.snapshots.source.sent_bytes)
+        yield _counter(
+            "snapshot_received_bytes", "Bytes of snapshots from leaders.", node.snapshots.installer.fetched_bytes
+        )
+        scrub = node.upkeep.scrub
         yield _gauge(
             "replicas_damaged",
             "Replicas whose rows are known not to be what was written.",
@@ -80,8 +84,8 @@ class StorageNodeMetrics(Collector):
         yield _counter("scrub_replicas_checked", "Walks over all rows of a replica.", scrub.replicas_checked)
         yield _counter("scrub_replicas_compared", "Replicas whose sum the leader compared.", scrub.replicas_compared)
         yield _found(row=scrub.damaged_rows, sum=scrub.wrong_sums, replicas=scrub.differences)
-        yield _counter("replicas_repaired", "Replicas whose rows were rebuilt.", node.repairs.repaired)
-        yield _counter("stores_compacted", "Files replaced by their compact copy.", node.snapshots.compacted)
+        yield _counter("replicas_repaired", "Replicas whose rows were rebuilt.", node.upkeep.repairs.repaired)
+        yield _counter("stores_compacted", "Files replaced by their compact copy.", node.snapshots.copier.compacted)
         yield _counter("elections_won", "Times a replica here became leader.", node.elections_won)
         yield _counter("requests", "Requests from routers.", node.requests)
         yield _gauge("requests_waiting", "Requests and long reads that wait for their turn.", node.load.waiting)
@@ -101,9 +105,9 @@ def _info(node: StorageNode) -> GaugeMetricFamily:
 
 def _snapshot_metrics(node: StorageNode) -> Iterable[Metric]:
     """The largest amount of log that any replica would have to replay."""
-    logged = [node.snapshots.logged_since(hosted.partition_id) for hosted in node.replicas]
+    logged = [node.snapshots.copier.logged_since(hosted.partition_id) for hosted in node.replicas]
     yield _gauge("log_since_snapshot_bytes_max", "Log since the last snapshot of a replica.", max(logged, default=0))
-    taken = node.snapshots.last_taken_at
+    taken = node.snapshots.copier.last_taken_at
     age = -1.0 if taken is None else node.clock.boottime() - taken
     yield _gauge("last_snapshot_age_seconds", "Since the last snapshot was taken; -1: none was yet.", age)
     at = 0.0 if taken is None else round(node.clock.wall() - age)

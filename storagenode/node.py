@@ -25,7 +25,6 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.pace import LoadDetector, Pace
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
@@ -55,6 +54,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.space_pressure import Pressure
@@ -64,33 +64,19 @@ from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.writes import WriteHandler
-from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
+from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
-from trizone.storagenode.snapshots.source import SnapshotSource
-from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.splits.children import Children
-from trizone.storagenode.splits.coordinator import SplitCoordinator
-from trizone.storagenode.splits.live_copy import LiveCopies
-from trizone.storagenode.splits.members import MemberCalls
-from trizone.storagenode.splits.participant import Participant
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
-from trizone.storagenode.splits.participants import Participants
-from trizone.storagenode.splits.release import Release
-from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.starting import open_log, when_there_is_room
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
-from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
-from trizone.storagenode.upkeep.scrub import Scrub
-from trizone.storagenode.upkeep.settling import Settling
-from trizone.storagenode.upkeep.ttl import TimeToLive
+from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
 _log = logging.getLogger(__name__)
 
@@ -148,9 +134,9 @@ class StorageNode:
             unary={
                 "Node/Catalog": self._endpoints.answer_catalog,
                 "Node/Status": self._endpoints.answer_status,
-                SNAPSHOT_METHOD: self.source.serve,
-                SPLIT_METHOD: self.participants.serve,
-                SUMS_METHOD: self.scrub.serve,
+                SNAPSHOT_METHOD: self.snapshots.source.serve,
+                SPLIT_METHOD: self.splits.participants.serve,
+                SUMS_METHOD: self.upkeep.scrub.serve,
             },
             streams={
                 "Storage/Requests": self._endpoints.serve_requests,
@@ -171,17 +157,15 @@ class StorageNode:
         self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores)
         self._catalog.topology = load_catalog(disk, data)
-        self._folder = SnapshotFolder(disk, f"{data}/snapshots")
-        self._folder.open()
+        folder = SnapshotFolder(disk, f"{data}/snapshots")
+        folder.open()
         self._random = Random(seams.random.below(1 << 62))
         self._loops: list[Callable[[], Coroutine[Any, Any, None]]] = [self._become_steady]
-        self._build_replication()
-        self._build_snapshots()
-        self._build_upkeep()
+        parts = self._build_replication(folder)
+        self._build_background(parts)
         self._build_reporting()
-        self._build_splits()
-        self._build_registry()
-        self._build_serving()
+        self._build_registry(parts)
+        self._build_serving(parts)
         for found in recovered.replicas.values():
             self.registry.recover(found, self.topology)
         self.registry.finish_drops(ordered_drops(self.topology, self.identity.node))
@@ -244,13 +228,13 @@ class StorageNode:
 
     # --- wiring: each step uses the parts of the steps before it, and adds its loops ---
 
-    def _build_replication(self) -> None:
+    def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
         self.flusher = Flusher(self.log, self._seams.log_executor, clock)
-        self._reader = EntryReader(self.log, self._seams.executor)
+        reader = EntryReader(self.log, self._seams.executor)
         self.damaged_segments = DamagedSegments()
-        fetcher = EntryFetcher(self.tasks, self._reader, self.damaged_segments)
+        fetcher = EntryFetcher(self.tasks, reader, self.damaged_segments)
         self.peers = Peers(
             clock,
             self.transport,
@@ -269,52 +253,39 @@ class StorageNode:
         self._loops += [self.flusher.run, self.applier.run, driver.run]
         self._loops.append(partial(bound_caches, replicas, lambda: self.flusher.flushed_bytes))
         self._loops += [self.elections.run_beats, self.elections.run_early_beats, self.elections.run_deadlines]
+        return NodeParts(
+            settings=self.settings,
+            identity=self.identity,
+            topology=topology,
+            clock=clock,
+            tasks=self.tasks,
+            transport=self.transport,
+            executor=self._seams.executor,
+            space=self.space,
+            stores=self._seams.stores,
+            folder=folder,
+            log=self.log,
+            reader=reader,
+            flusher=self.flusher,
+            damaged_segments=self.damaged_segments,
+            replicas=replicas,
+            peers=self.peers,
+            hand_overs=self.hand_overs,
+        )
 
-    def _build_snapshots(self) -> None:
-        settings, clock, log, flusher, space = self.settings, self.clock, self.log, self.flusher, self.space
-        replicas, damaged, folder, executor = self.replicas, self.damaged_segments, self._folder, self._seams.executor
-        cluster, node = settings.cluster_id, self.identity.node
-        self.trimmer = trimmer = LogTrimmer(settings, clock, log, flusher, space, replicas, self.peers, damaged)
-        writing = LoadDetector(clock, lambda: flusher.flushes)
-        rate, load = settings.snapshot_bytes_per_second, self.load
-        pace = Pace(rate, clock, asyncio.sleep, trimmer.hurries, lambda: writing() or load.is_busy())
-        self.snapshots = copier = SnapshotCopier(
-            clock, log, self._reader, flusher, damaged, folder, self._seams.stores, executor, space, pace
-        )
-        keeper = SnapshotKeeper(settings, clock, log, space, replicas, copier, trimmer, damaged)
-        self.source = SnapshotSource(clock, replicas, copier, trimmer, cluster, node, folder, keeper, executor)
-        self.installer = Installer(
-            self.transport, self.tasks, self.peers, flusher, cluster, node, folder, copier, executor
-        )
-        self._loops += [keeper.run, self.source.run, partial(space.run, executor)]
-
-    def _build_upkeep(self) -> None:
-        settings, clock, tasks, log, replicas = self.settings, self.clock, self.tasks, self.log, self.replicas
-        damaged, topology, executor = self.damaged_segments, self._catalog.current, self._seams.executor
-        self.repairs = Repairs(
-            tasks,
-            log,
-            self._reader,
-            self.hand_overs,
-            damaged,
-            self._folder,
-            self._seams.stores,
-            self.snapshots,
-            self.installer,
-            executor,
-        )
-        node, busy = self.identity.node, LoadDetector(clock, lambda: self.requests)
-        self.scrub = Scrub(
-            clock, self.transport, log, replicas, self.peers, damaged, node, self.repairs, busy, executor, settings
-        )
+    def _build_background(self, parts: NodeParts) -> None:
+        settings, clock, topology, is_busy = self.settings, self.clock, parts.topology, self.load.is_busy
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
-        self.feeds = Feeds(
-            settings, clock, replicas.__iter__, topology, self.calls, self.report_soon, self.load.is_busy
-        )
-        self.propagation = self.feeds.indexes
-        self.settling = Settling(clock, tasks, replicas, topology, self.calls)
-        expiry = TimeToLive(clock, replicas, settings.ttl_sweep_interval)
-        self._loops += [self.scrub.run, self.scrub.run_comparing, self.feeds.run, self.settling.run, expiry.run]
+        self.snapshots = Snapshots(parts, is_busy)
+        self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests)
+        self.feeds = Feeds(settings, clock, self.replicas.__iter__, topology, self.calls, self.report_soon, is_busy)
+        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
+        self._loops += [
+            *self.snapshots.loops,
+            partial(self.space.run, parts.executor),
+            *self.upkeep.loops,
+            self.feeds.run,
+        ]
 
     def _build_reporting(self) -> None:
         settings, clock, transport = self.settings, self.clock, self.transport
@@ -326,7 +297,7 @@ class StorageNode:
             self.space,
             self.peers,
             self.replicas,
-            self.propagation,
+            self.feeds.indexes,
             self._seams.cpu,
         )
         self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
@@ -336,26 +307,10 @@ class StorageNode:
         self.meters.follow(self.topology)
         self._loops += [usage.renew_budgets, usage.report_load]
 
-    def _build_splits(self) -> None:
-        clock, replicas, topology = self.clock, self.replicas, self._catalog.current
-        copies = LiveCopies(self._seams.stores, self._seams.executor, self.snapshots.pace)
-        release = Release(copies, self.snapshots, self._folder, self.log)
-
-        def participant(hosted: HostedReplica) -> Participant:
-            children = Children(replicas, self.registry, copies, topology, clock)  # the registry exists by then
-            return Participant(hosted, children, release, self.space, clock)
-
-        self.participants = Participants(self.identity, replicas, self.space, self.tasks, participant)
-        members = MemberCalls(self.identity, self.participants, self.peers, self.transport, clock)
-        sealing = Sealing(replicas, clock, self.elections.beat_soon)
-        self.coordinator = SplitCoordinator(
-            members, sealing, topology, clock, self.tasks, self.settings.log_keep_seconds
-        )
-
-    def _build_registry(self) -> None:
+    def _build_registry(self, parts: NodeParts) -> None:
         settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.feeds.loop
         self._context: ReplicaContext = ReplicaContext(
-            settings, clock, self.tasks, self.log, self._reader, self.flusher, self.space, self.meters, self.stale_reads
+            settings, clock, self.tasks, self.log, parts.reader, self.flusher, self.space, self.meters, self.stale_reads
         )
         self._events: NodeEvents = NodeEvents(
             peers,
@@ -365,25 +320,13 @@ class StorageNode:
             self.reports.replicas,
             self.session,
             readers,
-            self.installer,
-            self.repairs,
-            self.participants,
-            self.coordinator,
+            self.snapshots.installer,
+            self.upkeep.repairs,
+            self.splits.participants,
+            self.splits.coordinator,
         )
         writer = CatalogWriter(seams.disk, settings.data, self.space, seams.executor, clock)
-        self.registry: Replicas = Replicas(
-            self.replicas,
-            self._context,
-            self._events,
-            self.identity.node,
-            seams.stores,
-            self._folder,
-            seams.executor,
-            peers,
-            self.timing,
-            self._random,
-            writer.saved,
-        )
+        self.registry: Replicas = Replicas(parts, self._context, self._events, self.timing, self._random, writer.saved)
         self._catalog_updates = CatalogUpdates(
             self.identity,
             self._catalog,
@@ -392,22 +335,22 @@ class StorageNode:
             self.registry,
             writer,
             self.meters,
-            self.coordinator,
+            self.splits.coordinator,
             readers,
             self.session,
         )
         self._loops += [writer.run, partial(self.session.run, self._catalog_updates.update)]
 
-    def _build_serving(self) -> None:
+    def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas
-        pressure = Pressure(
-            settings, clock, self.log, self.flusher, space, replicas, self.peers, self.hand_overs, self.report_soon
-        )
+        pressure = Pressure(parts, self.report_soon)
         short_nodes = self.peers.short_nodes
         archive = ArchiveFeeds(self.feeds.loop, clock, settings, space, short_nodes, lambda: self.requests)
-        reads = ReadHandler(self.load, self.feeds.regions, self.propagation, archive)
-        writes = WriteHandler(clock, tasks, self._reader, pressure, replicas.get, lambda: self.log.pending_bytes)
-        dispatcher = Dispatcher(replicas.get, self.participants.expects, reads, writes, space, tasks, clock, self.load)
+        reads = ReadHandler(self.load, self.feeds.regions, self.feeds.indexes, archive)
+        writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
+        dispatcher = Dispatcher(
+            replicas.get, self.splits.participants.expects, reads, writes, space, tasks, clock, self.load
+        )
         self._endpoints: Endpoints = Endpoints(
             settings,
             clock,

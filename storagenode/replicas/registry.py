@@ -15,7 +15,6 @@ from functools import partial
 from random import Random
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
-from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.contact import NodeContact
 from trizone.replication.effects import HardState
 from trizone.replication.lease import NEVER
@@ -26,17 +25,15 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import may_drop
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
 from trizone.storagenode.storage.failed_sync import discard_unsynced
 from trizone.storagenode.storage.memory_store import MemoryStore
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
-from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
+from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
 
 FIRST_VERSION = 1
 """The version of a partition's initial membership."""
@@ -72,30 +69,25 @@ class Replicas:
 
     def __init__(
         self,
-        directory: ReplicaDirectory,
+        parts: NodeParts,
         context: ReplicaContext,
         events: ReplicaEvents[HostedReplica],
-        node: int,
-        stores: Stores,
-        snapshots: SnapshotFolder,
-        executor: BlockingExecutor,
-        peers: Peers,
         timing: Timing,
         random: Random,
         before_drop: Callable[[], Awaitable[object]],
     ) -> None:
         """`before_drop` is awaited before a replica is dropped."""
-        self._directory = directory
+        self._directory = parts.replicas
         self._context = context
         self._events = events
-        self._node = node
-        self._stores = stores
-        self._snapshots = snapshots
-        self._executor = executor
-        self._peers = peers
+        self._node = parts.identity.node
+        self._stores = parts.stores
+        self._snapshots = parts.folder
+        self._executor = parts.executor
+        self._peers = parts.peers
         self._timing = timing
         self._random = random
-        self._hosted, self._changing = directory.open, directory.changing
+        self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
         self._topology = Topology()
         self._before_drop = before_drop
 

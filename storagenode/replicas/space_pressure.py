@@ -10,18 +10,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.replication.node.pacing import ELECTIONS_AT_ONCE
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.replicas.flusher import Flusher
-from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.space.admission import quorum_has_room
-from trizone.storagenode.space.disk_space import DiskSpace
 
 CHECK_SECONDS: Final = 0.25
 HAND_OVER_SECONDS: Final = 0.02
@@ -36,26 +29,15 @@ LOG_TOO_LARGE: Final = (
 class Pressure:
     """Acts on the disk space of this node and its peers."""
 
-    def __init__(
-        self,
-        settings: StorageNodeSettings,
-        clock: Clock,
-        log: NodeLog,
-        flusher: Flusher,
-        space: DiskSpace,
-        replicas: ReplicaDirectory,
-        peers: Peers,
-        hand_overs: HandOvers,
-        report_soon: Callable[[], None],
-    ) -> None:
-        self._settings = settings
-        self._clock = clock
-        self._log = log
-        self._flusher = flusher
-        self._space = space
-        self._replicas = replicas
-        self._peers = peers
-        self._hand_overs = hand_overs
+    def __init__(self, parts: NodeParts, report_soon: Callable[[], None]) -> None:
+        self._settings = parts.settings
+        self._clock = parts.clock
+        self._log = parts.log
+        self._flusher = parts.flusher
+        self._space = parts.space
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._hand_overs = parts.hand_overs
         self._report_soon = report_soon
 
     async def run(self) -> None:

@@ -13,22 +13,16 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace
-from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import EntryReader
-from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import require_whole
-from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.failed_sync import discard_unsynced
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull, Stores
+from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull
 
 SYNC_SECONDS: Final = 3600.0
 COMPACT_BYTES: Final = 16 << 20
@@ -42,28 +36,16 @@ _log = logging.getLogger(__name__)
 class SnapshotCopier:
     """The `bulk` lock serializes store copies and replacements; `pace` limits their rate."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        log: NodeLog,
-        reader: EntryReader,
-        flusher: Flusher,
-        damaged_segments: DamagedSegments,
-        folder: SnapshotFolder,
-        stores: Stores,
-        executor: BlockingExecutor,
-        space: DiskSpace,
-        pace: Pace,
-    ) -> None:
-        self._clock = clock
-        self._log = log
-        self._reader = reader
-        self._flusher = flusher
-        self._damaged_segments = damaged_segments
-        self._folder = folder
-        self._stores = stores
-        self._executor = executor
-        self.space = space
+    def __init__(self, parts: NodeParts, pace: Pace) -> None:
+        self._clock = parts.clock
+        self._log = parts.log
+        self._reader = parts.reader
+        self._flusher = parts.flusher
+        self._damaged_segments = parts.damaged_segments
+        self._folder = parts.folder
+        self._stores = parts.stores
+        self._executor = parts.executor
+        self.space = parts.space
         self.pace = pace
         self.bulk = asyncio.Lock()
         self.taken = 0

@@ -12,18 +12,15 @@ import logging
 from functools import partial
 from typing import Final
 
-from trizone.cluster.net.transport import Transport, TransportError
-from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.membership import Membership
-from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotWriter
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
 
@@ -58,27 +55,16 @@ class _Incoming:
 class Installer:
     """One fetch per partition, a few at a time per node."""
 
-    def __init__(
-        self,
-        transport: Transport,
-        tasks: Tasks,
-        peers: Peers,
-        flusher: Flusher,
-        cluster_id: str,
-        node: int,
-        folder: SnapshotFolder,
-        copier: SnapshotCopier,
-        executor: BlockingExecutor,
-    ) -> None:
-        self._transport = transport
-        self._tasks = tasks
-        self._peers = peers
-        self._flusher = flusher
-        self._cluster_id = cluster_id
-        self._node = node
-        self._folder = folder
+    def __init__(self, parts: NodeParts, copier: SnapshotCopier) -> None:
+        self._transport = parts.transport
+        self._tasks = parts.tasks
+        self._peers = parts.peers
+        self._flusher = parts.flusher
+        self._cluster_id = parts.settings.cluster_id
+        self._node = parts.identity.node
+        self._folder = parts.folder
         self._copier = copier
-        self._executor = executor
+        self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
         self._busy: set[int] = set()
         self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader

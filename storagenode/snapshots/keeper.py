@@ -5,16 +5,11 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, outgrown, pinning
-from trizone.storagenode.space.disk_space import DiskSpace
 
 CHECK_SECONDS: Final = 0.2
 IDLE_CHECKS: Final = 25
@@ -34,25 +29,15 @@ COMPACT_RETRY_SECONDS_MAX: Final = 3600.0
 class SnapshotKeeper:
     """Schedules snapshots, one at a time."""
 
-    def __init__(
-        self,
-        settings: StorageNodeSettings,
-        clock: Clock,
-        log: NodeLog,
-        space: DiskSpace,
-        replicas: ReplicaDirectory,
-        copier: SnapshotCopier,
-        trimmer: LogTrimmer,
-        damaged_segments: DamagedSegments,
-    ) -> None:
-        self._settings = settings
-        self._clock = clock
-        self._log = log
-        self._space = space
-        self._replicas = replicas
+    def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer) -> None:
+        self._settings = parts.settings
+        self._clock = parts.clock
+        self._log = parts.log
+        self._space = parts.space
+        self._replicas = parts.replicas
         self._copier = copier
         self._trimmer = trimmer
-        self._damaged_segments = damaged_segments
+        self._damaged_segments = parts.damaged_segments
         self._wanted: dict[int, None] = {}
         self._not_before: dict[int, float] = {}
         self._seen_segment = 0

@@ -10,16 +10,14 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder, SnapshotReader
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 
 METHOD: Final = "Peer/Snapshot"
@@ -44,28 +42,17 @@ class _Sending:
 class SnapshotSource:
     """Answers "Peer/Snapshot" calls."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        replicas: ReplicaDirectory,
-        copier: SnapshotCopier,
-        trimmer: LogTrimmer,
-        cluster_id: str,
-        node: int,
-        folder: SnapshotFolder,
-        keeper: SnapshotKeeper,
-        executor: BlockingExecutor,
-    ) -> None:
-        self._clock = clock
-        self._time = RunningTime(clock, IDLE_FULL_SECONDS / 2)
-        self._replicas = replicas
+    def __init__(self, parts: NodeParts, copier: SnapshotCopier, trimmer: LogTrimmer, keeper: SnapshotKeeper) -> None:
+        self._clock = parts.clock
+        self._time = RunningTime(parts.clock, IDLE_FULL_SECONDS / 2)
+        self._replicas = parts.replicas
         self._copier = copier
         self._trimmer = trimmer
-        self._cluster_id = cluster_id
-        self._node = node
-        self._folder = folder
+        self._cluster_id = parts.settings.cluster_id
+        self._node = parts.identity.node
+        self._folder = parts.folder
         self._keeper = keeper
-        self._executor = executor
+        self._executor = parts.executor
         self._sending: dict[int, _Sending] = {}
         self._paced_until: dict[int, float] = {}  # in boot time, by the node that fetches
         self.sent_bytes = 0

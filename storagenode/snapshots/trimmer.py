@@ -4,16 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.settings import StorageNodeSettings
-from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.replicas.directory import ReplicaDirectory
-from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, first_needed
-from trizone.storagenode.space.disk_space import DiskSpace
 
 LIVE_SECONDS: Final = 5.0
 """A node that answered a beat within this time is live."""
@@ -22,25 +15,15 @@ LIVE_SECONDS: Final = 5.0
 class LogTrimmer:
     """Finds the oldest segment that any replica, follower or snapshot transfer needs."""
 
-    def __init__(
-        self,
-        settings: StorageNodeSettings,
-        clock: Clock,
-        log: NodeLog,
-        flusher: Flusher,
-        space: DiskSpace,
-        replicas: ReplicaDirectory,
-        peers: Peers,
-        damaged_segments: DamagedSegments,
-    ) -> None:
-        self._settings = settings
-        self._clock = clock
-        self._log = log
-        self._flusher = flusher
-        self._space = space
-        self._replicas = replicas
-        self._peers = peers
-        self._damaged_segments = damaged_segments
+    def __init__(self, parts: NodeParts) -> None:
+        self._settings = parts.settings
+        self._clock = parts.clock
+        self._log = parts.log
+        self._flusher = parts.flusher
+        self._space = parts.space
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._damaged_segments = parts.damaged_segments
         self._ages = SegmentAges()
         self._logged_held: dict[int, int] = {}
         self.sending: dict[int, int] = {}

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Final, NamedTuple
 
-from trizone.cluster.catalog.topology import PartitionState, Topology
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.cluster.runtime.clock import Clock
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import FIRST_VERSION, ChildLog, Replicas
 from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
@@ -47,19 +45,12 @@ def awaits_first_state(child: HostedReplica, seal: SealCommand) -> bool:
 class Children:
     """Acts on the children of any sealed replica of a node."""
 
-    def __init__(
-        self,
-        replicas: ReplicaDirectory,
-        registry: Replicas,
-        copies: LiveCopies,
-        topology: Callable[[], Topology],
-        clock: Clock,
-    ) -> None:
-        self._replicas = replicas
+    def __init__(self, parts: NodeParts, registry: Replicas, copies: LiveCopies) -> None:
+        self._replicas = parts.replicas
         self._registry = registry
         self._copies = copies
-        self._topology = topology
-        self._clock = clock
+        self._topology = parts.topology
+        self._clock = parts.clock
 
     def copy(self, parent: HostedReplica, plan: SplitPlan) -> AbstractAsyncContextManager[LiveCopy]:
         """A live copy of both halves."""

@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
 from trizone.cluster.catalog.convert import split_to_wire
-from trizone.cluster.catalog.topology import PartitionState, Topology
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import Split
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire.node_pb2 import SplitReport
 from trizone.cluster.wire.replication_pb2 import SplitReply
 from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.quorum import is_majority
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.cuts import CutSearch
 from trizone.storagenode.splits.live_copy import is_intact
@@ -43,22 +42,13 @@ NO_MAJORITY: Final = "Too few of the partition's replicas are available."
 class SplitCoordinator:
     """Runs one task per leader whose partition has an order to split or is sealed."""
 
-    def __init__(
-        self,
-        members: MemberCalls,
-        sealing: Sealing,
-        topology: Callable[[], Topology],
-        clock: Clock,
-        tasks: Tasks,
-        retry_seconds: float,
-    ) -> None:
-        """`retry_seconds`: how long retried writes are answered from a parent's log."""
+    def __init__(self, parts: NodeParts, members: MemberCalls, sealing: Sealing) -> None:
         self._members = members
         self._sealing = sealing
-        self._topology = topology
-        self._clock = clock
-        self._tasks = tasks
-        self._retry_seconds = retry_seconds
+        self._topology = parts.topology
+        self._clock = parts.clock
+        self._tasks = parts.tasks
+        self._retry_seconds = parts.settings.log_keep_seconds  # so long a parent's log answers retried writes
         self._running: set[HostedReplica] = set()
 
     def consider(self, hosted: HostedReplica) -> None:

@@ -6,12 +6,10 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
-from trizone.cluster.net.transport import Transport, TransportError
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
-from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.participants import METHOD, Participants
 
@@ -22,14 +20,12 @@ CALL_SECONDS: Final = 2.0
 class MemberCalls:
     """Polls the voters that keep a state."""
 
-    def __init__(
-        self, identity: Identity, local: Participants, peers: Peers, transport: Transport, clock: Clock
-    ) -> None:
+    def __init__(self, parts: NodeParts, local: Participants) -> None:
         self.local = local
-        self._identity = identity
-        self._peers = peers
-        self._transport = transport
-        self._clock = clock
+        self._identity = parts.identity
+        self._peers = parts.peers
+        self._transport = parts.transport
+        self._clock = parts.clock
 
     async def poll(self, hosted: HostedReplica, plans: Mapping[int, SplitPlan]) -> dict[int, SplitReply]:
         """The replies by replica; those in `plans` are asked to prepare. The leader's own reply is current."""

@@ -6,12 +6,9 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire.replication_pb2 import SplitReply, SplitRequest
-from trizone.storagenode.identity import Identity
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.live_copy import is_intact
 from trizone.storagenode.splits.participant import COPIES, Participant
@@ -22,18 +19,11 @@ METHOD: Final = "Peer/Split"
 class Participants:
     """Runs one `Participant` per splitting replica."""
 
-    def __init__(
-        self,
-        identity: Identity,
-        replicas: ReplicaDirectory,
-        space: DiskSpace,
-        tasks: Tasks,
-        create: Callable[[HostedReplica], Participant],
-    ) -> None:
-        self._identity = identity
-        self._replicas = replicas
-        self._space = space
-        self._tasks = tasks
+    def __init__(self, parts: NodeParts, create: Callable[[HostedReplica], Participant]) -> None:
+        self._identity = parts.identity
+        self._replicas = parts.replicas
+        self._space = parts.space
+        self._tasks = parts.tasks
         self._create = create
         self._running: dict[HostedReplica, Participant] = {}
 

@@ -11,20 +11,15 @@ import logging
 from functools import partial
 from typing import Final
 
-from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.tasks import Tasks
-from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.log.reader import EntryReader
-from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
-from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt, SnapshotFolder
-from trizone.storagenode.storage.store import Restoration, StoreError, Stores
+from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
+from trizone.storagenode.storage.store import Restoration, StoreError
 
 HAND_OVER_SECONDS: Final = 2.0
 """How long to wait for another replica to take over."""
@@ -48,29 +43,17 @@ _log = logging.getLogger(__name__)
 class Repairs:
     """One repair per partition at a time."""
 
-    def __init__(
-        self,
-        tasks: Tasks,
-        log: NodeLog,
-        reader: EntryReader,
-        hand_overs: HandOvers,
-        damaged_segments: DamagedSegments,
-        folder: SnapshotFolder,
-        stores: Stores,
-        copier: SnapshotCopier,
-        installer: Installer,
-        executor: BlockingExecutor,
-    ) -> None:
-        self._tasks = tasks
-        self._log = log
-        self._reader = reader
-        self._hand_overs = hand_overs
-        self._damaged_segments = damaged_segments
-        self._folder = folder
-        self._stores = stores
+    def __init__(self, parts: NodeParts, copier: SnapshotCopier, installer: Installer) -> None:
+        self._tasks = parts.tasks
+        self._log = parts.log
+        self._reader = parts.reader
+        self._hand_overs = parts.hand_overs
+        self._damaged_segments = parts.damaged_segments
+        self._folder = parts.folder
+        self._stores = parts.stores
         self._copier = copier
         self._installer = installer
-        self._executor = executor
+        self._executor = parts.executor
         self._busy: set[int] = set()
         self.repaired = 0
 

@@ -13,18 +13,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from trizone.cluster.net.transport import Transport, TransportError
-from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import Pace
-from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import replication_pb2
-from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
-from trizone.storagenode.log.node_log import NodeLog
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -61,33 +55,20 @@ def rate(work: int, interval: float, allowed: int) -> int:
 class Scrub:
     """Walks and compares; the numbers are for metrics."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        transport: Transport,
-        log: NodeLog,
-        replicas: ReplicaDirectory,
-        peers: Peers,
-        damaged_segments: DamagedSegments,
-        node: int,
-        repairs: Repairs,
-        busy: Callable[[], bool],
-        executor: BlockingExecutor,
-        settings: StorageNodeSettings,
-    ) -> None:
-        self._clock = clock
-        self._transport = transport
-        self._log = log
-        self._replicas = replicas
-        self._peers = peers
-        self._damaged_segments = damaged_segments
-        self._node = node
+    def __init__(self, parts: NodeParts, repairs: Repairs, busy: Callable[[], bool]) -> None:
+        self._clock = parts.clock
+        self._transport = parts.transport
+        self._log = parts.log
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._damaged_segments = parts.damaged_segments
+        self._node = parts.identity.node
         self._repairs = repairs
-        self._executor = executor
-        self._cluster_id = settings.cluster_id
-        self._interval = settings.scrub_interval
-        self._settings = settings
-        self._pace = Pace(settings.scrub_bytes_per_second, self._clock, asyncio.sleep, lambda: False, busy)
+        self._executor = parts.executor
+        self._cluster_id = parts.settings.cluster_id
+        self._interval = parts.settings.scrub_interval
+        self._settings = parts.settings
+        self._pace = Pace(parts.settings.scrub_bytes_per_second, self._clock, asyncio.sleep, lambda: False, busy)
         self._undecided: dict[int, int] = {}  # partition → consecutive undecided rounds
         self._rounds = 0
         self._agreed: dict[int, tuple[int, int]] = {}

@@ -9,21 +9,18 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from dataclasses import dataclass
 from typing import Any
 
 from trizone.cluster import ledger
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.ledger import ItemLocation, Row
 from trizone.cluster.requests.executor import Executor as RequestExecutor
-from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
-from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settlement import finish, settle
 from trizone.dynamo.errors import ApiError
-from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
 SWEEP_SECONDS = 0.25
@@ -52,23 +49,16 @@ class _Watch:
 class Settling:
     """Resolves abandoned transactions for all partitions that this node leads."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        tasks: Tasks,
-        replicas: ReplicaDirectory,
-        topology: Callable[[], Topology],
-        requests: RequestExecutor,
-    ) -> None:
-        self._clock = clock
-        self._tasks = tasks
-        self._replicas = replicas
-        self._topology = topology
+    def __init__(self, parts: NodeParts, requests: RequestExecutor) -> None:
+        self._clock = parts.clock
+        self._tasks = parts.tasks
+        self._replicas = parts.replicas
+        self._topology = parts.topology
         self._requests = requests
         self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
         self._seen: dict[int, dict[bytes, _Watch]] = {}  # by partition and attempt
-        self._time = RunningTime(clock, 2 * SWEEP_SECONDS)
-        self._ledger = LedgerSweep(clock, replicas.get, requests)
+        self._time = RunningTime(parts.clock, 2 * SWEEP_SECONDS)
+        self._ledger = LedgerSweep(parts.clock, parts.replicas.get, requests)
         self.settled = 0
 
     async def run(self) -> None:

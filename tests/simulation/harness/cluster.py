@@ -271,12 +271,12 @@ class NodeMember(Member):
         node, self.node = self.node, None
         self.disk_fails = self.disk.fault is not None
         if node is not None and hasattr(node, "scrub"):
-            scrub = node.scrub
+            scrub = node.upkeep.scrub
             self._cluster.totals["damage found"] += scrub.damaged_rows + scrub.wrong_sums + scrub.differences
         if node is not None and hasattr(node, "installer"):
             self._cluster.totals["elections"] += node.elections_won
-            self._cluster.totals["snapshots"] += node.snapshots.taken
-            self._cluster.totals["snapshots installed"] += node.installer.installed
+            self._cluster.totals["snapshots"] += node.snapshots.copier.taken
+            self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed
         closed, self.closed_cleanly = self.closed_cleanly, False
         if node is not None and hasattr(node, "log") and not closed:
             if hasattr(node, "replicas"):

@@ -10,7 +10,12 @@ def numbers(made: SnapshotCluster, name: str) -> tuple[int, int, int, int]:
     """Damaged rows, wrong sums and differences found by a node, and replicas that it repaired."""
     node = made.node(name).node
     assert node is not None
-    return node.scrub.damaged_rows, node.scrub.wrong_sums, node.scrub.differences, node.repairs.repaired
+    return (
+        node.upkeep.scrub.damaged_rows,
+        node.upkeep.scrub.wrong_sums,
+        node.upkeep.scrub.differences,
+        node.upkeep.repairs.repaired,
+    )
 
 
 def damage_snapshots(made: SnapshotCluster, name: str) -> None:
@@ -39,7 +44,7 @@ def follower(made: SnapshotCluster) -> str:
 def installed(made: SnapshotCluster, name: str) -> int:
     node = made.node(name).node
     assert node is not None
-    return node.installer.installed
+    return node.snapshots.installer.installed
 
 
 def replica(made: SnapshotCluster, name: str) -> HostedReplica:

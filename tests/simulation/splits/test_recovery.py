@@ -88,7 +88,7 @@ def test_writes_go_on_and_the_parents_leader_leads_both_children():
         assert [child.replica.epoch for child in children] == [before.replica.epoch + 1] * 2
         assert {child.node_of(child.replica.replica) for child in children} == {before.node_of(before.replica.replica)}
         await finished(made, parent)
-        assert not any(member.node.installer.installed for member in made.cluster.nodes)
+        assert not any(member.node.snapshots.installer.installed for member in made.cluster.nodes)
 
     run(1, story)
 

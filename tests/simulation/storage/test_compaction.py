@@ -25,7 +25,7 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
             del world.acknowledged[key]
         assert await world.cluster.until(lambda: largest_file() < full / 3, 2 * COMPACT_SECONDS, step=0.5)
         await asyncio.sleep(2 * COMPACT_SECONDS)
-        assert [member.node.snapshots.compacted for member in world.cluster.nodes] == [1, 1, 1]
+        assert [member.node.snapshots.copier.compacted for member in world.cluster.nodes] == [1, 1, 1]
         world.check()
         await world.check_items()
 
@@ -37,7 +37,7 @@ def test_a_failing_compaction_waits_ever_longer_and_delays_no_snapshot(monkeypat
         await world.start()
         await world.write(5)
         await world.settle()
-        copier, (hosted,) = world.node("node-a").node.snapshots, world.hosted("node-a")
+        copier, (hosted,) = world.node("node-a").node.snapshots.copier, world.hosted("node-a")
         tries, loop = [], asyncio.get_running_loop()
 
         async def take(_):
@@ -67,7 +67,7 @@ def test_a_table_that_is_deleted_during_its_snapshot_logs_no_error():
         await world.write(40)
         await world.settle()
         node, (hosted,) = world.node("node-a"), world.hosted("node-a")
-        taking = node.process.start(node.node.snapshots.take(hosted))
+        taking = node.process.start(node.node.snapshots.copier.take(hosted))
         await asyncio.sleep(0.1)
         await world.client.call("DeleteTable", {"TableName": TABLE})
         assert await world.cluster.until(lambda: hosted.dropped, 1)

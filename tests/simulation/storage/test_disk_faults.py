@@ -97,7 +97,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         node = made.node(victim).node
         assert node is not None
         rot(made, victim, oldest + 1)
-        node.repairs.damaged(replica(made, victim), "somebody says so", hidden=True)
+        node.upkeep.repairs.damaged(replica(made, victim), "somebody says so", hidden=True)
         assert await made.cluster.until(lambda: numbers(made, victim)[3] == 2 and installed(made, victim) == 1, 60.0)
         await made.write(20)
         await made.settle()

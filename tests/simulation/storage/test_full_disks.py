@@ -329,11 +329,13 @@ async def test_a_repair_waits_for_space(made, writes):
     victim = made.node(follower(made))
     await fill([victim])
     snapshots = files(victim, "snapshots")
-    victim.process.call(lambda: victim.node.repairs.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True))
+    victim.process.call(
+        lambda: victim.node.upkeep.repairs.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True)
+    )
     await asyncio.sleep(2)
-    assert (victim.node.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
+    assert (victim.node.upkeep.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
     victim.disk.capacity = None
-    assert await made.cluster.until(lambda: victim.node.repairs.repaired == 1, 30)
+    assert await made.cluster.until(lambda: victim.node.upkeep.repairs.repaired == 1, 30)
 
 
 @pytest.mark.parametrize("folder", ["partitions", "snapshots"])
@@ -358,7 +360,7 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
 
 @simulated(log_bytes_max=512 << 10)
 async def test_a_log_over_its_bound_is_named_in_the_error(made):
-    async with made.node(leader(made)).node.snapshots.bulk:
+    async with made.node(leader(made)).node.snapshots.copier.bulk:
         replies = [await put(made) for _ in range(60)]
     assert "larger than log_bytes_max" in str(replies[-1])
 

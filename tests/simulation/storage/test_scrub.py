@@ -110,7 +110,7 @@ def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
         made.check()
         node = made.node(victim).node
         assert node is not None
-        assert node.installer.installed == 0
+        assert node.snapshots.installer.installed == 0
 
     run(2, story, in_memory=True, scrub_interval=600.0)
 
@@ -132,7 +132,7 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
         await repaired(made, victim, 3 * FOUND_SECONDS)
         node = made.node(victim).node
         assert node is not None
-        assert node.installer.installed == 1
+        assert node.snapshots.installer.installed == 1
         await made.settle()
         await made.write(20)
         await made.settle()
@@ -253,7 +253,7 @@ def test_a_store_that_cannot_be_written_is_made_anew(whose: Callable[[SnapshotCl
             # The very same store is filled anew; from then on it may be written.
             node = made.node(victim).node
             assert node is not None
-            node.repairs.repaired += 1
+            node.upkeep.repairs.repaired += 1
             await made.cluster.until(lambda: not replica(made, victim).damage.reason, FOUND_SECONDS)
             await made.settle()
         made.check()

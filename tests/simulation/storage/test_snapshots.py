@@ -167,10 +167,10 @@ def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> Non
         await made.settle()
         node = made.node(leader(made)).node
         assert node is not None
-        assert node.trimmer.sending
+        assert node.snapshots.trimmer.sending
         await asyncio.sleep(IDLE_SECONDS)
         await made.rest()
-        assert not node.trimmer.sending
+        assert not node.snapshots.trimmer.sending
 
     run(16, story)
 
@@ -185,7 +185,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
         member = made.node(away)
         node = member.node
         assert node is not None
-        assert await made.cluster.until(lambda: node.snapshots.taken > 0, 10.0)
+        assert await made.cluster.until(lambda: node.snapshots.copier.taken > 0, 10.0)
         assert replica(made, away).replica.first_position == 1
         await member.crash(power_lost=True)
         member._forget_stores()
@@ -244,7 +244,7 @@ def test_a_file_that_is_mostly_empty_is_replaced_by_its_compact_copy(monkeypatch
         await made.settle()
         for member in made.cluster.nodes:
             assert member.node is not None
-            assert member.node.snapshots.compacted >= 1
+            assert member.node.snapshots.copier.compacted >= 1
             space = replica(made, member.name).store.space()
             assert space.file <= max(2 * space.live, space.live + (64 << 10))
         made.check()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,11 +24,8 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.keeper import SnapshotKeeper
-from trizone.storagenode.snapshots.source import METHOD, SnapshotSource
-from trizone.storagenode.snapshots.trimmer import LogTrimmer
+from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader
@@ -101,17 +99,14 @@ class Side:
         )
         executor = cast(BlockingExecutor, AtOnce())
         space = DiskSpace(settings, SimulatedDisk(), MemoryStores(), self.clock)
-        clock, replicas, damaged = self.clock, {PARTITION: hosted}, DamagedSegments()
-        self.trimmer = LogTrimmer(settings, clock, self.log, self.flusher, space, replicas, self, damaged)
-        self.pace = Pace(settings.snapshot_bytes_per_second, clock, asyncio.sleep, self.trimmer.hurries)
-        copier = SnapshotCopier(
-            clock, self.log, None, self.flusher, damaged, self.folder, MemoryStores(), executor, space, self.pace
+        parts = Mock(settings=settings, identity=Mock(node=node), clock=self.clock, tasks=Tasks(), transport=wire)
+        parts.configure_mock(executor=executor, space=space, stores=MemoryStores(), folder=self.folder, log=self.log)
+        parts.configure_mock(
+            flusher=self.flusher, damaged_segments=DamagedSegments(), replicas={PARTITION: hosted}, peers=self
         )
-        self.keeper = SnapshotKeeper(settings, clock, self.log, space, replicas, copier, self.trimmer, damaged)
-        self.source = SnapshotSource(
-            clock, replicas, copier, self.trimmer, "c", node, self.folder, self.keeper, executor
-        )
-        self.installer = Installer(wire, Tasks(), self, self.flusher, "c", node, self.folder, copier, executor)
+        made = Snapshots(parts, lambda: False)
+        self.trimmer, self.keeper, self.source, self.installer = made.trimmer, made.keeper, made.source, made.installer
+        self.pace = made.copier.pace
 
     def address_of(self, node: int) -> str | None:
         """Where that node listens."""

@@ -30,6 +30,12 @@ class FakeHosted:
     nodes: dict[int, int] = field(default_factory=lambda: {REPLICA: 1, 902: 2, 903: 3})
 
 
+def repairs_of(node: Any, disk: Any) -> Repairs:
+    """`node` stands for the tasks and the log, and `disk` for stores and snapshots."""
+    parts = dict.fromkeys(("tasks", "log", "reader", "hand_overs", "damaged_segments"), node)
+    return Repairs(SimpleNamespace(**parts, folder=disk, stores=disk, executor=disk), disk, disk)
+
+
 class Node:
     """A node that drops the replica in step `at` of its repair: what its log knew of it is gone then."""
 
@@ -74,7 +80,7 @@ class Node:
 
     async def repair(self) -> None:
         """Find the replica damaged, and run what follows."""
-        repairs = Repairs(*[self] * 10)
+        repairs = repairs_of(self, self)
         repairs.damaged(cast(HostedReplica, self.hosted), "rows are lost", hidden=True, disowned=True)
         await self.finish()
 
@@ -115,7 +121,7 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
         mend=mend,
         run=node.run,
     )
-    Repairs(*[node] * 5, *[fakes] * 5).damaged(cast(HostedReplica, hosted), "rows are lost", hidden=True)
+    repairs_of(node, fakes).damaged(cast(HostedReplica, hosted), "rows are lost", hidden=True)
     await node.finish()
     assert done == ["discarded", "mended from 902"]
 
@@ -144,7 +150,7 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(fails: int, a
 
     host: Any = node
     host.read, host.add = read_log, lambda _: None
-    Repairs(*[host] * 10).log_damaged(hosted, unreadable)
+    repairs_of(host, host).log_damaged(hosted, unreadable)
     await node.finish()
     assert done == [*["reads 7 from 51"] * fails, "restored"]
     assert node.asked == asked, "the others are asked when it takes long"

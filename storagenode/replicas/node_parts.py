@@ -1,0 +1,47 @@
+"""The lower layers of a node, on which the registry, snapshots, splits and upkeep are built."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.storagenode.identity import Identity
+from trizone.storagenode.log.damaged_segments import DamagedSegments
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.reader import EntryReader
+from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.store import Stores
+
+
+@dataclass(frozen=True, slots=True)
+class NodeParts:
+    """A constructor keeps the parts that it needs, not the whole."""
+
+    settings: StorageNodeSettings
+    identity: Identity
+    topology: Callable[[], Topology]
+    clock: Clock
+    tasks: Tasks
+    transport: Transport
+    executor: BlockingExecutor
+    space: DiskSpace
+    stores: Stores
+    folder: SnapshotFolder
+    log: NodeLog
+    reader: EntryReader
+    flusher: Flusher
+    damaged_segments: DamagedSegments
+    replicas: ReplicaDirectory
+    peers: Peers
+    hand_overs: HandOvers

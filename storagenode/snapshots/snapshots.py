@@ -1,0 +1,31 @@
+"""Assembles the parts that take, send and install snapshots, and trim the log."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from trizone.cluster.runtime.pace import LoadDetector, Pace
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.snapshots.keeper import SnapshotKeeper
+from trizone.storagenode.snapshots.source import SnapshotSource
+from trizone.storagenode.snapshots.trimmer import LogTrimmer
+
+
+class Snapshots:
+    """Copying slows down while the log is written or `is_busy`. The node runs `loops`."""
+
+    def __init__(self, parts: NodeParts, is_busy: Callable[[], bool]) -> None:
+        self.trimmer = LogTrimmer(parts)
+        rate, writing = (
+            parts.settings.snapshot_bytes_per_second,
+            LoadDetector(parts.clock, lambda: parts.flusher.flushes),
+        )
+        pace = Pace(rate, parts.clock, asyncio.sleep, self.trimmer.hurries, lambda: writing() or is_busy())
+        self.copier = SnapshotCopier(parts, pace)
+        self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer)
+        self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)
+        self.installer = Installer(parts, self.copier)
+        self.loops = (self.keeper.run, self.source.run)

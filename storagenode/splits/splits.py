@@ -1,0 +1,35 @@
+"""Assembles a node's parts in splits: the leader's coordinator, and each replica's participant."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.coordinator import SplitCoordinator
+from trizone.storagenode.splits.live_copy import LiveCopies
+from trizone.storagenode.splits.members import MemberCalls
+from trizone.storagenode.splits.participant import Participant
+from trizone.storagenode.splits.participants import Participants
+from trizone.storagenode.splits.release import Release
+from trizone.storagenode.splits.sealing import Sealing
+
+
+class Splits:
+    """`registry` is built later, because its replicas send their events here."""
+
+    def __init__(
+        self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
+    ) -> None:
+        copies = LiveCopies(parts.stores, parts.executor, copier.pace)
+        release = Release(copies, copier, parts.folder, parts.log)
+
+        def participant(hosted: HostedReplica) -> Participant:
+            return Participant(hosted, Children(parts, registry(), copies), release, parts.space, parts.clock)
+
+        self.participants = Participants(parts, participant)
+        sealing = Sealing(parts.replicas, parts.clock, beat_soon)
+        self.coordinator = SplitCoordinator(parts, MemberCalls(parts, self.participants), sealing)

@@ -1,0 +1,25 @@
+"""Assembles a node's background work."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.pace import LoadDetector
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.upkeep.repair import Repairs
+from trizone.storagenode.upkeep.scrub import Scrub
+from trizone.storagenode.upkeep.settling import Settling
+from trizone.storagenode.upkeep.ttl import TimeToLive
+
+
+class NodeUpkeep:
+    """`received` counts the node's requests, to which the scrub gives way. The node runs `loops`."""
+
+    def __init__(self, parts: NodeParts, snapshots: Snapshots, calls: Executor, received: Callable[[], int]) -> None:
+        self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
+        self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
+        self.settling = Settling(parts, calls)
+        expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
+        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, expiry.run)
