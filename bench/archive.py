@@ -18,8 +18,7 @@ from pathlib import Path
 
 from bench.harness.requests import create_table, key_of
 from bench.harness.server import cpu_seconds, running_cluster
-from trizone.client.api_client import connect
-from trizone.client.status import read_status
+from trizone.client import connect
 
 CLIENTS = 6
 SETTLE_S = 15
@@ -44,7 +43,7 @@ def main() -> None:
 
         def for_each(tables: list[str], operation: str, body: Callable[[str], dict[str, object]]) -> None:
             def call(share: list[str]) -> None:
-                with connect(data) as client:
+                with connect(data).api() as client:
                     for name in share:
                         client.call(operation, **body(name))
 
@@ -54,7 +53,7 @@ def main() -> None:
             item = {**key_of(turn), "sk": {"S": "small"}}
             for_each(recovering, "PutItem", lambda name: {"TableName": name, "Item": item})
 
-        existing = {table.name for table in read_status(data).tables}
+        existing = {table.name for table in connect(data).status().tables}
         for_each([name for name in names if name not in existing], "CreateTable", create_table)
         if not recovering:
             return
@@ -71,7 +70,7 @@ def _measure(what: str, data: Path, seconds: int, each_second: Callable[[int], N
     files, cpu, began, lags = _files(data), cpu_seconds(admins), time.monotonic(), []
     for turn in range(seconds):
         each_second(turn)
-        if turn % 5 == 4 and (archive := read_status(data).archive) is not None:
+        if turn % 5 == 4 and (archive := connect(data).status().archive) is not None:
             lags.append(archive.lag_seconds)
         time.sleep(max(0, began + turn + 1 - time.monotonic()))
     elapsed, cpu, added = time.monotonic() - began, cpu_seconds(admins) - cpu, len(_files(data) - files)

@@ -17,7 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from bench.harness import load
 from bench.harness.requests import WORKLOADS, Requests, create_table, key_of
 from bench.harness.server import cpu_seconds, megabytes, started_cluster
-from trizone.client.api_client import ApiClient, connect
+from trizone.client import connect
+from trizone.client.router_client import RouterClient
 
 TABLE = "source"
 BATCH_ITEMS = 25
@@ -32,7 +33,7 @@ def main() -> None:
     parser.add_argument("--item-kilobytes", type=int, default=10)
     parser.add_argument("--seconds", type=float, default=3.0, help="of each round of puts")
     options = parser.parse_args()
-    with started_cluster([]) as (endpoint, pids, data), connect(data) as client:
+    with started_cluster([]) as (endpoint, pids, data), connect(data).api() as client:
         _recovery_cost(client, endpoint, pids, options.seconds)
         client.call("CreateTable", **create_table(TABLE))
         requests = Requests(endpoint, TABLE)
@@ -45,7 +46,7 @@ def _puts(requests: Requests) -> Iterator[bytes]:
     return requests.workload("put", WORKLOADS["put 1 KB"])
 
 
-def _recovery_cost(client: ApiClient, endpoint: str, pids: list[int], seconds: float) -> None:
+def _recovery_cost(client: RouterClient, endpoint: str, pids: list[int], seconds: float) -> None:
     """Write to a table with recovery and to one without, in turns."""
     results = {name: load.Measured() for name in ("plain", "recovery")}
     cpu = dict.fromkeys(results, 0.0)
@@ -72,7 +73,7 @@ def _batches(requests: Requests, count: int, kilobytes: int) -> Iterator[bytes]:
         )
 
 
-def _backup_under_load(client: ApiClient, requests: Requests, seconds: float) -> str:
+def _backup_under_load(client: RouterClient, requests: Requests, seconds: float) -> str:
     def back_up() -> str:
         began = time.monotonic()
         details = client.call("CreateBackup", TableName=TABLE, BackupName="bench")["BackupDetails"]
@@ -90,7 +91,7 @@ def _backup_under_load(client: ApiClient, requests: Requests, seconds: float) ->
     return backup.result()
 
 
-def _restore(client: ApiClient, backup: str, pids: list[int]) -> None:
+def _restore(client: RouterClient, backup: str, pids: list[int]) -> None:
     client.call("DeleteTable", TableName=TABLE)
     began = time.monotonic()
     client.call("RestoreTableFromBackup", BackupArn=backup, TargetTableName="copy")

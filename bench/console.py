@@ -22,7 +22,7 @@ from bench.harness.requests import create_table, http_request, key_of
 from bench.harness.server import cpu_seconds, megabytes, started_cluster
 from bench.pairs import median_interval
 from trizone.cli.table_files import schema
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
 
@@ -51,7 +51,7 @@ def fill(endpoint: str, tables: int, items: int) -> None:
         stream = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}}
         schema.create_table(client, name, schema.Schema(create_table(name) | (stream if name == "changes" else {})))
 
-    client = ApiClient(parse_endpoint(endpoint))
+    client = RouterClient(parse_endpoint(endpoint))
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(create, ["items", "changes", *(f"table-{number}" for number in range(tables - 2))]))
     send(endpoint, partial(next, batches(), None), 8)
@@ -74,7 +74,7 @@ def measure_pages(page: Page, url: str) -> None:
 
 def measure_updates(page: Page, url: str, endpoint: str) -> None:
     """From a change's acknowledgement to its appearance."""
-    client, faults, delays = ApiClient(parse_endpoint(endpoint)), Faults(endpoint), []
+    client, faults, delays = RouterClient(parse_endpoint(endpoint)), Faults(endpoint), []
     visit(page, f"{url}/tables/changes/stream")
     for number in range(5):
         client.call("PutItem", TableName="changes", Item=key_of(number))

@@ -15,7 +15,7 @@ from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import http_request
 from bench.harness.server import started_cluster
-from trizone.client.status import read_status
+from trizone.client import connect
 from trizone.dynamo.keys import partition_hash
 
 TABLE = "heat"
@@ -68,13 +68,13 @@ def spread(endpoint: str, data: Path, rate: int) -> bool:
     began, source, balanced = time.monotonic(), keys(), 0
     while balanced < 2 and time.monotonic() - began < GIVE_UP_SECONDS:
         batch = list(islice(source, rate * CHECK_SECONDS))
-        errors, status = asyncio.run(write(endpoint, batch, rate)), read_status(data)
+        errors, status = asyncio.run(write(endpoint, batch, rate)), connect(data).status()
         hashes = [partition_hash("S", key).hex() for key in batch]
         ranges = [partition.range for partition in status.partitions if partition.table == TABLE]
         share = max(sum(low <= each <= high for each in hashes) for low, high in ranges) / len(hashes)
         balanced += share <= SHARE_MAX
         print(f"{time.monotonic() - began:4.0f} s: {len(ranges)} partitions, hottest {share:.0%}, {errors} refused")
-    for job in read_status(data).jobs.values():
+    for job in connect(data).status().jobs.values():
         print(f"{job.kind} of {job.subject}: {job.state}")
     return balanced > 0
 

@@ -17,11 +17,10 @@ from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
 from bench.harness.requests import http_request
 from bench.harness.server import megabytes, started_cluster
-from trizone.client.admin_calls import AdminConnection, connect_admin
-from trizone.client.splitting import follow_job, start_split
-from trizone.client.users import settings_of
+from trizone.client import connect
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.catalog.topology import Partition
+from trizone.router.admin.commands import AdminConnection, SplitPartition, follow_job
 
 TABLE = "splits"
 PAUSE_S_MAX = 0.3
@@ -69,7 +68,7 @@ class Scenarios:
         ]
 
     async def _split(self, partition: int = 0, linger_s: float = 0.0) -> None:
-        job = await follow_job(self._admin, await start_split(self._admin, TABLE, partition=partition))
+        job = await follow_job(self._admin.run, await self._admin.run(SplitPartition(TABLE, partition=partition)))
         if job.state != "COMPLETED":
             sys.exit(f"A split failed: {job.note}")
         await asyncio.sleep(linger_s)
@@ -195,7 +194,7 @@ def main() -> int:
         prepare(endpoint, TABLE, **PROVISIONED)
 
         async def measure() -> int:
-            async with connect_admin(settings_of(data, ())) as admin:
+            async with connect(data).admin() as admin:
                 return 0 if await getattr(Scenarios(endpoint, pids, data, admin), arguments.scenario)(amount) else 1
 
         return asyncio.run(measure())

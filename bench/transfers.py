@@ -20,7 +20,8 @@ from typing import Any
 from bench.harness.requests import item_of
 from bench.harness.server import cpu_seconds, megabytes, started_cluster
 from trizone.cli.table_files.schema import schema_with_keys
-from trizone.client.api_client import ApiClient, connect
+from trizone.client import connect
+from trizone.client.router_client import RouterClient
 from trizone.dynamo.item import item_size
 
 SCHEMA = schema_with_keys({"pk": "S", "sk": "S"}).request
@@ -32,7 +33,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--items", type=int, default=100_000)
     count = parser.parse_args().items
-    with started_cluster([]) as (_, pids, data), connect(data) as client:
+    with started_cluster([]) as (_, pids, data), connect(data).api() as client:
         size = _write_input(data / "archive/buckets/bench/input.json", count)
         client.call("CreateTable", TableName="probe", **SCHEMA)
         print(
@@ -58,7 +59,7 @@ def _write_input(path: Path, count: int) -> int:
     return size
 
 
-def _steps(client: ApiClient, data: Path, count: int) -> dict[str, Callable[[], object]]:
+def _steps(client: RouterClient, data: Path, count: int) -> dict[str, Callable[[], object]]:
     prefixes = {"input": "input"}
 
     def export(kind: str) -> None:
@@ -88,14 +89,14 @@ def _steps(client: ApiClient, data: Path, count: int) -> dict[str, Callable[[], 
     }
 
 
-def _wait(client: ApiClient, noun: str, response: dict[str, Any]) -> Any:
+def _wait(client: RouterClient, noun: str, response: dict[str, Any]) -> Any:
     while "EndTime" not in (found := next(iter(response.values()))):
         time.sleep(0.05)
         response = client.call(f"Describe{noun}", **{f"{noun}Arn": found[f"{noun}Arn"]})
     return found
 
 
-def _p99_during(step: Callable[[], object], client: ApiClient) -> float:
+def _p99_during(step: Callable[[], object], client: RouterClient) -> float:
     """In milliseconds, of one GetItem every 10 ms."""
     seconds: list[float] = []
     with ThreadPoolExecutor(1) as pool:

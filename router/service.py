@@ -24,6 +24,8 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import common_pb2
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
+from trizone.router.admin.command_routes import command_routes
+from trizone.router.admin.commands import AdminConnection
 from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.reachability import Reachability
@@ -95,7 +97,8 @@ class Router:
         self._storage, self._random = storage, random
         job_context = JobContext(self.catalog, self.executor, storage, clock, random)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
-        self.hot_keys = HotKeyReader(AdminClient(transport, settings.auto_admins), self.executor)
+        admin = AdminClient(transport, settings.auto_admins)
+        self.hot_keys = HotKeyReader(admin, self.executor)
         context = RequestContext(
             catalog=self.catalog,
             executor=self.executor,
@@ -106,7 +109,12 @@ class Router:
             settings=settings,
             storage=storage,
         )
-        routes = (self.faults.route, self.hot_keys.route, *status_routes(settings, transport, self.catalog))
+        commands = command_routes(
+            lambda: AdminConnection(admin, self.catalog.topology, random),
+            self.guard,
+            has_role=bool(settings.tls_certificate),
+        )
+        routes = (self.faults.route, self.hot_keys.route, *status_routes(settings, transport, self.catalog), *commands)
         self._gateway = Gateway(
             apis, context, guard=self.guard, observer=self.requests, faults=self.faults, admin_routes=routes
         )

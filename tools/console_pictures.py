@@ -15,7 +15,7 @@ from playwright.sync_api import Page
 from bench.harness.browser import chromium, running_console, visit
 from bench.harness.server import started_cluster
 from trizone.cli.table_files.schema import Schema, create_table
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.console.model import forms
 from trizone.console.model.values import parse_item
@@ -24,7 +24,7 @@ from trizone.dynamo.errors import ApiError
 IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280"}
 
 
-def create_tables(client: ApiClient) -> None:
+def create_tables(client: RouterClient) -> None:
     """Three tables, of which `orders` is throttled."""
     for name in ("carts", "orders", "products"):
         request = forms.create_table().build(name, "NEW_AND_OLD_IMAGES", "PK", "S", "SK", "S").request
@@ -34,7 +34,7 @@ def create_tables(client: ApiClient) -> None:
         create_table(client, name, Schema(request, "expires"))
 
 
-def send_traffic(client: ApiClient) -> None:
+def send_traffic(client: RouterClient) -> None:
     """Read and write orders, with one hot customer."""
     dice = random.Random(1)
     while True:
@@ -88,7 +88,7 @@ def main() -> None:
     arguments = parser.parse_args()
     options = ["--leaders", "spread", "--throttling", "dynamodb", "--set", "burst_seconds=1"]
     with started_cluster(options) as (endpoint, _, _):
-        client = ApiClient(parse_endpoint(endpoint), interactive=True)
+        client = RouterClient(parse_endpoint(endpoint), interactive=True)
         create_tables(client)
         threading.Thread(target=send_traffic, args=[client], daemon=True).start()
         time.sleep(arguments.seconds)

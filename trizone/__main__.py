@@ -24,7 +24,7 @@ from trizone.cli.throttling import add_throttling_command
 from trizone.cli.up import add_up_commands
 from trizone.cli.user import add_user_commands
 from trizone.console.commands import add_console_command
-from trizone.errors import CommandError
+from trizone.errors import ClientError, CommandError, SetupError
 from trizone.launcher.parent import die_with_parent
 from trizone.local.arguments import Parser
 
@@ -101,6 +101,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     except CommandError as error:
         print(error, file=sys.stderr)
         return error.code
+    except ClientError as error:
+        print(error, file=sys.stderr)
+        return 2 if isinstance(error, SetupError) else 1
     except KeyboardInterrupt:
         return 130
 

@@ -1,4 +1,4 @@
-"""The error that commands report to the user."""
+"""The errors that commands report to the user."""
 
 from __future__ import annotations
 
@@ -14,3 +14,23 @@ class CommandError(Exception):
     def __init__(self, sentence: str, code: int = 2) -> None:
         super().__init__(sentence)
         self.code = code
+
+
+class ClientError(Exception):
+    """A failure of `trizone.client`, as one plain sentence."""
+
+
+class SetupError(ClientError):
+    """The data directory, the settings, a certificate or the environment cannot be used."""
+
+
+class UnreachableError(ClientError):
+    """The cluster, or the part of it that is needed, does not answer. A change may have been made."""
+
+
+class AccessError(ClientError):
+    """The router does not accept the credentials as an admin's."""
+
+
+class RefusedError(ClientError):
+    """The request is wrong, or cannot be made in this way."""

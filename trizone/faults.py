@@ -5,22 +5,17 @@ from __future__ import annotations
 import argparse
 import base64
 import builtins
-import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from decimal import Decimal
 from typing import Any, Literal, Self, TypedDict, Unpack
 
-import msgspec
-
-from trizone.client import endpoint_client
+from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.cluster.faults.model import PATH, Fault, FaultError, FaultStatus, fault_from
-from trizone.errors import CommandError
+from trizone.cluster.faults.model import Fault, FaultError, FaultStatus
+from trizone.errors import ClientError
 
 __all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
-
-ANSWER_S = 120.0
-"""A command may wait for a node to start or a partition to split."""
 
 
 class RequestScope(TypedDict, total=False):
@@ -71,24 +66,21 @@ class Faults:
     """
 
     def __init__(self, endpoint: str, credentials: tuple[str, str] | None = None, region: str | None = None) -> None:
-        try:
-            self._endpoint = parse_endpoint(endpoint)
-        except argparse.ArgumentTypeError as error:
-            raise FaultError(f"{error}.") from None
-        self._variables = {"AWS_REGION": region} if region else {}
+        variables = {"AWS_REGION": region} if region else {}
         if credentials:
             key, secret = credentials
-            self._variables |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": ""}
+            variables |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": ""}
+        try:
+            self._router = RouterClient(parse_endpoint(endpoint), variables)
+        except argparse.ArgumentTypeError as error:
+            raise FaultError(f"{error}.") from None
 
     def add(self, kind: str, **options: Any) -> FaultHandle:
         """Set a fault by the name that the command line uses."""
         if isinstance(key := options.get("key"), Mapping):
             options["key"] = {name: _key_value(value) for name, value in key.items()}
-        try:
-            body = msgspec.json.encode(fault_from({"kind": kind, **options}))
-        except UnicodeEncodeError:
-            raise FaultError("The options of a fault must be valid Unicode.") from None
-        return FaultHandle(self, self._request("PUT", None, body)[0].id)
+        with _as_fault_error():
+            return FaultHandle(self, self._router.add_fault(kind, **options))
 
     def list(self) -> builtins.list[FaultStatus]:
         """The active faults, oldest first."""
@@ -176,15 +168,17 @@ class Faults:
         """Stop replication to and from the region, so that two regions can write the same item."""
         return self.add("cut-region", seconds=seconds)
 
-    def _request(self, method: str, id_: int | None, body: bytes = b"") -> builtins.list[FaultStatus]:
-        request = endpoint_client.AdminRequest(method, PATH if id_ is None else f"{PATH}/{id_}", body, ANSWER_S)
-        try:
-            self._endpoint, answer = endpoint_client.send(self._endpoint, request, {**os.environ, **self._variables})
-            return msgspec.json.decode(answer, type=list[FaultStatus])
-        except CommandError as error:
-            raise FaultError(str(error)) from None
-        except msgspec.DecodeError:
-            raise FaultError(f"The server at {self._endpoint} is not a Trizone router.") from None
+    def _request(self, method: str, id_: int | None) -> builtins.list[FaultStatus]:
+        with _as_fault_error():
+            return self._router.faults(method, id_)
+
+
+@contextmanager
+def _as_fault_error() -> Iterator[None]:
+    try:
+        yield
+    except ClientError as error:
+        raise FaultError(str(error)) from None
 
 
 def _key_value(value: Any) -> Any:

@@ -11,8 +11,8 @@ from tests.chaos.harness.calls import client_of, get_of, put_of
 from tests.chaos.harness.keys import key_in
 from tests.chaos.harness.load import create_table
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster, running_cluster
+from trizone.client import connect
 from trizone.client.operator_access import operator_security
-from trizone.client.users import settings_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.requests.lane import METHOD
@@ -45,7 +45,7 @@ class Asker:
         self._request = storage_pb2.Request(
             partition=partition.id, table=record.table, schema_version=table.schema_version, deadline_ms=DEADLINE_MS
         )
-        self._transport = GrpcTransport(operator_security(settings_of(cluster.data, [])))
+        self._transport = GrpcTransport(operator_security(connect(cluster.data).settings))
         self._stream: Stream | None = None
 
     async def send_get(self, id_: int) -> None:

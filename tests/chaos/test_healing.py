@@ -19,10 +19,8 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.support.launching import finished
-from trizone.client.nodes import NodeStatus, ask
-from trizone.client.status import read_status
-from trizone.client.users import settings_of
-from trizone.cluster.wire.admin_pb2 import NodeRequest
+from trizone.client import connect
+from trizone.router.admin.commands import ManageNodes, NodeStatus
 
 SEED = 20_262
 WRITERS = 6
@@ -32,8 +30,7 @@ Harm = Callable[[RealCluster], Awaitable[str]]
 
 async def _nodes(cluster: RealCluster) -> list[NodeStatus]:
     """What `trizone node list` shows; no process is started for it, as it is asked for again and again."""
-    settings = settings_of(cluster.data, [])
-    nodes, _ = await asyncio.to_thread(ask, settings, "", NodeRequest.NONE)
+    nodes, _ = await asyncio.to_thread(connect(cluster.data).run, ManageNodes())
     return nodes
 
 
@@ -42,7 +39,7 @@ async def _healed(cluster: RealCluster, *, without: str = "") -> None:
 
     async def healed() -> bool:
         left = sum(node.replicas for node in await _nodes(cluster) if node.name == without)
-        states = {partition.state for partition in (await asyncio.to_thread(read_status, cluster.data)).partitions}
+        states = {partition.state for partition in (await asyncio.to_thread(connect(cluster.data).status)).partitions}
         return left == 0 and states == {"ok"}
 
     await until(healed, f"all is whole without {without}")

@@ -13,7 +13,7 @@ from tests.chaos.harness.real_cluster import RealCluster, running_cluster, until
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.support.launching import finished
-from trizone.client.status import read_status
+from trizone.client import connect
 
 SEED = 20_268
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -30,7 +30,7 @@ async def emptied(cluster: RealCluster, node: str) -> None:
     seen: list[str] = []
 
     async def moved() -> bool:
-        status = await asyncio.to_thread(read_status, cluster.data)
+        status = await asyncio.to_thread(connect(cluster.data).status)
         holders = {replica.node for partition in status.partitions for replica in partition.replicas}
         seen[:] = sorted(partition.state for partition in status.partitions)
         return node not in holders and set(seen) == {"ok"}

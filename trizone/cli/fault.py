@@ -9,14 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
+from trizone.client import connect
+from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, FaultError
-from trizone.errors import CommandError
+from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.terminal import counted, print_table, printable
 
 if TYPE_CHECKING:
-    from trizone.faults import Faults
+    from trizone.client.router_client import RouterClient
 
 DEFAULT_SECONDS = 600.0
 
@@ -58,46 +59,42 @@ def add_fault_commands(commands: argparse._SubParsersAction[Parser]) -> None:
                 end.add_argument("--forever", dest="seconds", action="store_const", const=None, help="no time limit")
             else:
                 add.add_argument(f"--{option}", required=option in kind.required, **_OPTIONS[option])
-        add_target(add, endpoint=True)
+        add_target(add, url=parse_endpoint)
         add.set_defaults(run=partial(_run, _add))
 
     list_ = actions.add_parser("list", help="show the active faults")
     list_.add_argument("--json", action="store_true", help="print JSON")
-    add_target(list_, endpoint=True)
+    add_target(list_, url=parse_endpoint)
     list_.set_defaults(run=partial(_run, _list))
 
     clear = actions.add_parser("clear", help="end one fault or all")
     clear.add_argument("id", nargs="?", type=number_between(1, 10**17), metavar="ID", help="only this fault")
     add_target(clear)
-    clear.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
     clear.set_defaults(run=partial(_run, _clear))
 
 
-def _run(action: Callable[[Faults, argparse.Namespace], None], arguments: argparse.Namespace) -> int:
-    from trizone.client.status import router_endpoints
-    from trizone.faults import Faults
-
-    target = locate(arguments)
+def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> int:
+    router = connect(locate(arguments)).router
     try:
-        action(Faults(str(target if isinstance(target, Endpoint) else router_endpoints(target)[0])), arguments)
-    except FaultError as error:
+        action(router, arguments)
+    except (FaultError, ClientError) as error:
         raise CommandError(str(error), code=1) from None
     return 0
 
 
-def _add(faults: Faults, arguments: argparse.Namespace) -> None:
+def _add(router: RouterClient, arguments: argparse.Namespace) -> None:
     kind = KINDS[arguments.kind]
     options = {name: getattr(arguments, name) for name in (*kind.required, *kind.optional)}
     if pairs := options.get("key"):
         options["key"] = dict(pairs)
         if len(options["key"]) < len(pairs):
             raise CommandError("--key names an attribute twice; add one fault for each key.")
-    status = faults.status(faults.add(arguments.kind, **options).id)
+    (status,) = router.faults("GET", router.add_fault(arguments.kind, **options))
     print(f"Fault {status.id} is {'set' if status.active else 'done'}: {printable(str(status.fault))}")
 
 
-def _list(faults: Faults, arguments: argparse.Namespace) -> None:
-    found = faults.list()
+def _list(router: RouterClient, arguments: argparse.Namespace) -> None:
+    found = router.faults("GET")
     if arguments.json:
         print(msgspec.json.format(msgspec.json.encode(found)).decode())
     elif not found:
@@ -115,5 +112,5 @@ def _list(faults: Faults, arguments: argparse.Namespace) -> None:
         print_table(("id", "fault", "hits", "ends in"), rows)
 
 
-def _clear(faults: Faults, arguments: argparse.Namespace) -> None:
-    print(f"Cleared {counted(len(faults.clear(arguments.id)), 'fault')}.")
+def _clear(router: RouterClient, arguments: argparse.Namespace) -> None:
+    print(f"Cleared {counted(len(router.faults('DELETE', arguments.id)), 'fault')}.")

@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 import json
-import re
-from pathlib import Path
 
 import msgspec
 
-from trizone.client import endpoint_client
-from trizone.client.status import router_endpoints
-from trizone.client.target import Endpoint
-from trizone.cluster.monitoring.hot_keys import PATH, HotKey, HotKeys
+from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys
 from trizone.errors import CommandError
 from trizone.local.terminal import print_table
 
 
-def print_hot_keys(target: Path | Endpoint, table: str, *, as_json: bool) -> None:
+def print_hot_keys(found: list[HotKeys], table: str, *, as_json: bool) -> None:
     """Raises CommandError."""
-    found = _fetch(target, table) if re.fullmatch(r"[A-Za-z0-9_.-]{3,255}", table) else []
     if not found:
         raise CommandError(f"There is no table {table!r}.", code=1)
     if as_json:
@@ -28,16 +22,6 @@ def print_hot_keys(target: Path | Endpoint, table: str, *, as_json: bool) -> Non
         print(f"Table {table} has no recent requests.")
     for hot in found:
         _print_lists(f"index {hot.index}" if hot.index else f"table {table}", hot)
-
-
-def _fetch(target: Path | Endpoint, table: str) -> list[HotKeys]:
-    endpoint, body = endpoint_client.get(
-        target if isinstance(target, Endpoint) else router_endpoints(target)[0], PATH + table
-    )
-    try:
-        return msgspec.json.decode(body, type=list[HotKeys])
-    except msgspec.DecodeError:
-        raise CommandError(f"The server at {endpoint} is not a Trizone router.", code=1) from None
 
 
 def _print_lists(owner: str, hot: HotKeys) -> None:

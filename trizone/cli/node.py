@@ -10,17 +10,18 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from trizone.client.target import DATA_DEFAULT, add_target, local_directory
+from trizone.client import connect
+from trizone.client.target import DATA_DEFAULT, add_target, locate
 from trizone.local.arguments import Parser
 
 if TYPE_CHECKING:
-    from trizone.client.nodes import NodeStatus
+    from trizone.router.admin.commands import NodeStatus
 
 
 def add_node_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     """Add `trizone node …` to the command line."""
     shared = argparse.ArgumentParser(add_help=False)
-    add_target(shared, config="a router's settings")
+    add_target(shared)
     shared.add_argument("--json", action="store_true", help="for programs")
 
     node = commands.add_parser("node", help="list storage nodes, empty them and forget them")
@@ -55,11 +56,9 @@ def _add_recover(actions: Any) -> None:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    from trizone.client.nodes import ask
-    from trizone.client.users import settings_of
-    from trizone.cluster.wire.admin_pb2 import NodeRequest
+    from trizone.router.admin.commands import ManageNodes
 
-    nodes, _ = ask(settings_of(local_directory(arguments), arguments.config), "", NodeRequest.NONE)
+    nodes, _ = connect(locate(arguments)).run(ManageNodes())
     _show(nodes, as_json=arguments.json)
     return 0
 
@@ -71,14 +70,9 @@ def _recover(arguments: argparse.Namespace) -> int:
 
 
 def _change(arguments: argparse.Namespace) -> int:
-    from trizone.client.nodes import ask
-    from trizone.client.users import settings_of
-    from trizone.cluster.wire.admin_pb2 import NodeRequest
+    from trizone.router.admin.commands import ManageNodes
 
-    change = {"drain": NodeRequest.DRAIN, "undrain": NodeRequest.UNDRAIN, "remove": NodeRequest.REMOVE}[
-        arguments.action
-    ]
-    nodes, note = ask(settings_of(local_directory(arguments), arguments.config), arguments.node, change)
+    nodes, note = connect(locate(arguments)).run(ManageNodes(arguments.action, arguments.node))
     if note:
         print(note, file=sys.stderr)
     if arguments.json:

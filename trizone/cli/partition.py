@@ -7,7 +7,8 @@ import json
 import sys
 from typing import TYPE_CHECKING
 
-from trizone.client.target import add_target, local_directory
+from trizone.client import connect
+from trizone.client.target import add_target, locate
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.terminal import printable, progress_bar
@@ -32,33 +33,28 @@ def add_partition_commands(commands: argparse._SubParsersAction[Parser]) -> None
     )
     split.add_argument("--partition", type=number_between(1, 2**63), default=0, metavar="ID", help="split this one")
     split.add_argument("--no-wait", action="store_true", help="return once the split is ordered")
-    add_target(split, config="a router's settings")
+    add_target(split)
     split.set_defaults(run=_split)
 
 
 def _split(arguments: argparse.Namespace) -> int:
-    import asyncio
-
-    from trizone.client.admin_calls import connect_admin
-    from trizone.client.splitting import follow_job, start_split
-    from trizone.client.users import settings_of
     from trizone.cluster.catalog.splits import SplitDetail
+    from trizone.router.admin.commands import SplitPartition
 
-    at, settings = _key(arguments.at), settings_of(local_directory(arguments), arguments.config)
-
-    async def run() -> str:
-        async with connect_admin(settings) as admin:
-            job_id = await start_split(admin, arguments.table, at, arguments.partition)
-            if arguments.no_wait:
-                return f"The split is the job {job_id}; trizone jobs shows its progress."
-            with _ProgressLine() as line:
-                job = await follow_job(admin, job_id, line.show)
-        detail = job.details(SplitDetail)
-        if job.state != "COMPLETED":
-            raise CommandError(f"Partition {detail.parent} did not split: {printable(job.note)}", code=1)
-        return f"Partition {detail.parent} has split into {detail.left} and {detail.right}."
-
-    print(asyncio.run(run()))
+    command, client = (
+        SplitPartition(arguments.table, _key(arguments.at), arguments.partition),
+        connect(locate(arguments)),
+    )
+    job_id = client.run(command)
+    if arguments.no_wait:
+        print(f"The split is the job {job_id}; trizone jobs shows its progress.")
+        return 0
+    with _ProgressLine() as line:
+        job = client.follow_job(job_id, line.show)
+    detail = job.details(SplitDetail)
+    if job.state != "COMPLETED":
+        raise CommandError(f"Partition {detail.parent} did not split: {printable(job.note)}", code=1)
+    print(f"Partition {detail.parent} has split into {detail.left} and {detail.right}.")
     return 0
 
 

@@ -13,7 +13,7 @@ from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 if TYPE_CHECKING:
-    from trizone.client.nodes import NodeStatus
+    from trizone.router.admin.commands import NodeStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),

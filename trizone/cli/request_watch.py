@@ -6,16 +6,13 @@ import json
 import sys
 import time
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import NoReturn
 
 import msgspec
 
-from trizone.client import endpoint_client
-from trizone.client.status import router_endpoints
-from trizone.client.target import Endpoint
+from trizone.client.router_client import RouterClient
 from trizone.cluster.monitoring.request_feed import PATH, FeedPage, RequestRecord
-from trizone.errors import CommandError
+from trizone.errors import ClientError
 from trizone.local.terminal import counted, printable
 
 POLL_S = 0.2
@@ -24,10 +21,10 @@ _LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
 
 
 class Watcher:
-    """Follows the routers behind one endpoint. The constructor starts their recording, or raises CommandError."""
+    """Follows the routers behind one endpoint. The constructor starts their recording, or raises ClientError."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
-        self._endpoint = endpoint
+    def __init__(self, router: RouterClient) -> None:
+        self._router = router
         self._cursors: dict[str, str] = {}
         self._failing = False
         self._fetch()
@@ -36,13 +33,13 @@ class Watcher:
         """The requests since the last poll. Outages and lost records are reported on standard error."""
         try:
             page = self._fetch()
-        except CommandError as error:
+        except ClientError as error:
             if not self._failing:
                 print(f"{error} Still trying.", file=sys.stderr)
             self._failing = True
             return []
         if self._failing or page.gap:
-            print(f"Watching {self._endpoint} again; the requests in between may be missing.", file=sys.stderr)
+            print(f"Watching {self._router.endpoint} again; the requests in between may be missing.", file=sys.stderr)
         elif page.skipped:
             print(f"{counted(page.skipped, 'request')} came too fast to be shown.", file=sys.stderr)
         self._failing = False
@@ -50,21 +47,15 @@ class Watcher:
 
     def _fetch(self) -> FeedPage:
         cursors = list(self._cursors.values())[-CURSORS_MAX:]
-        self._endpoint, body = endpoint_client.get(self._endpoint, PATH + ".".join(cursors))
-        try:
-            page = msgspec.json.decode(body, type=FeedPage)
-        except msgspec.DecodeError:
-            raise CommandError(f"The server at {self._endpoint} is not a Trizone router.", code=1) from None
+        page = self._router.ask(FeedPage, "GET", PATH + ".".join(cursors))
         self._cursors.pop(page.feed, None)  # the routers that answered last stay at the end
         self._cursors[page.feed] = page.cursor
         return page
 
 
-def watch(target: Path | Endpoint, *, table: str | None, errors: bool, as_json: bool) -> NoReturn:
-    """Print requests until interrupted. Raises CommandError if a router refuses the first poll."""
-    watchers = [
-        Watcher(endpoint) for endpoint in ([target] if isinstance(target, Endpoint) else router_endpoints(target))
-    ]
+def watch(routers: list[RouterClient], *, table: str | None, errors: bool, as_json: bool) -> NoReturn:
+    """Print requests until interrupted. Raises ClientError if a router refuses the first poll."""
+    watchers = [Watcher(router) for router in routers]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not as_json:
         print(_LINE.format("time", "operation", "table", "status", "ms", "error"))

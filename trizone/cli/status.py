@@ -6,7 +6,8 @@ import argparse
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from trizone.client.target import Endpoint, add_target, locate
+from trizone.client import connect
+from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
@@ -29,23 +30,13 @@ def add_status_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     jobs.set_defaults(run=_jobs)
     for command in (status, tables, jobs):
         command.add_argument("--json", action="store_true", help="for programs")
-        add_target(command, config="the settings of any of its processes", endpoint=True)
+        add_target(command, url=parse_endpoint)
 
 
 def _read(arguments: argparse.Namespace) -> list[Status]:
     """The status of the cluster, or of each running region in the data directory of `trizone up --regions`."""
-    from trizone.client.status import configured_status, endpoint_status, read_status
-    from trizone.local.data_directory import clusters_in
-
-    if arguments.config:
-        return [configured_status(arguments.config)]
-    target = locate(arguments)
-    if isinstance(target, Endpoint):
-        return [endpoint_status(target)]
-    if arguments.json:  # always of one cluster
-        return [read_status(target)]
-    clusters = clusters_in(target)
-    return [read_status(each.path) for each in [each for each in clusters if each.in_use()] or clusters]
+    client = connect(locate(arguments))
+    return [each.status() for each in ([client] if arguments.json else client.regions())]  # JSON is of one cluster
 
 
 def _status(arguments: argparse.Namespace) -> int:

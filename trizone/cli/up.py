@@ -42,7 +42,7 @@ def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     container.set_defaults(run=_container, host=ALL_ADDRESSES, detach=False, console=False, console_port=None)
 
     stop = commands.add_parser("stop", help="stop a cluster that trizone up started, and wait for its end")
-    add_target(stop)
+    add_target(stop, config="a settings file in that directory")
     stop.set_defaults(run=_stop)
 
     logs = commands.add_parser("logs", help="show the logs of a cluster that trizone up started")
@@ -51,7 +51,7 @@ def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     logs.add_argument(
         "--lines", "-n", type=number_between(0, sys.maxsize), default=100, metavar="N", help="show the last N (100)"
     )
-    add_target(logs)
+    add_target(logs, config="a settings file in that directory")
     logs.set_defaults(run=_logs)
 
 

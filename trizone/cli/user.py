@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import asyncio
 import json
 import sys
 import time
@@ -12,14 +11,16 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from trizone.client.target import add_target, local_directory, target_options
+from trizone.client import connect
+from trizone.client.target import add_target, locate, target_options
 from trizone.cluster.runtime.text_files import TextError, decode_text
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
 from trizone.local.terminal import command_line
 
 if TYPE_CHECKING:
-    from trizone.client.users import NewKey, UsersClient, Work
+    from trizone.client.cluster_client import ClusterClient
+    from trizone.client.users import NewKey
     from trizone.dynamo.user import AccessKey, User
 
 SESSION_HOURS_MAX = 36
@@ -76,7 +77,7 @@ def _hours(text: str) -> float:
 
 
 def _create(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import new_key
+    from trizone.client.users import create_user, new_key
     from trizone.cluster.runtime.random_source import SystemRandom
     from trizone.dynamo.errors import ApiError
     from trizone.dynamo.user import User, check_user
@@ -93,31 +94,26 @@ def _create(arguments: argparse.Namespace) -> int:
     except ApiError as error:
         raise CommandError(f"{error.message}.") from None
 
-    async def work(users: UsersClient) -> None:
-        await users.create(user)
-
-    _with_users(arguments, work)
+    _client(arguments).with_admin(lambda admin: create_user(admin, user))
     _show_key(arguments, arguments.name, shown)
     return 0
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def work(users: UsersClient) -> None:
-        shown = [_shown(user) for user, _ in (await users.all()).values()]
-        if arguments.json:
-            print(json.dumps(shown, indent=2))
-            return
-        for user in shown:
-            print(f"{user['name']}{'  (admin)' if user['admin'] else ''}")
-            for key in user["keys"]:
-                print(f"    key     {key['id']}{'  disabled' if key['disabled'] else ''}")
-            for name in user["policies"]:
-                print(f"    policy  {name}")
-        if not shown:
-            command = command_line("user", "create", "root", "--admin", *target_options(arguments))
-            print(f"There is no user yet. To create one who may do everything: {command}")
-
-    return _with_users(arguments, work)
+    shown = [_shown(user) for user in _users(arguments).values()]
+    if arguments.json:
+        print(json.dumps(shown, indent=2))
+        return 0
+    for user in shown:
+        print(f"{user['name']}{'  (admin)' if user['admin'] else ''}")
+        for key in user["keys"]:
+            print(f"    key     {key['id']}{'  disabled' if key['disabled'] else ''}")
+        for name in user["policies"]:
+            print(f"    policy  {name}")
+    if not shown:
+        command = command_line("user", "create", "root", "--admin", *target_options(arguments))
+        print(f"There is no user yet. To create one who may do everything: {command}")
+    return 0
 
 
 def _shown(user: User) -> dict[str, Any]:
@@ -133,10 +129,10 @@ def _shown(user: User) -> dict[str, Any]:
 
 
 def _delete(arguments: argparse.Namespace) -> int:
-    async def work(users: UsersClient) -> None:
-        await users.delete(arguments.name)
+    from trizone.client.users import delete_user
 
-    return _with_users(arguments, work)
+    _client(arguments).with_admin(lambda admin: delete_user(admin, arguments.name))
+    return 0
 
 
 def _session(arguments: argparse.Namespace) -> int:
@@ -144,12 +140,8 @@ def _session(arguments: argparse.Namespace) -> int:
     from trizone.cluster.runtime.random_source import SystemRandom
 
     keyring = _keyring(arguments)
-
-    async def work(users: UsersClient) -> None:
-        if arguments.name not in await users.all():
-            raise CommandError(f"There is no user {arguments.name}.", code=1)
-
-    _with_users(arguments, work)
+    if arguments.name not in _users(arguments):
+        raise CommandError(f"There is no user {arguments.name}.", code=1)
     seconds = max(1, int(arguments.hours * 3600))
     _show_key(arguments, arguments.name, new_session(arguments.name, seconds, keyring, SystemRandom(), time.time()))
     return 0
@@ -159,16 +151,13 @@ def _session(arguments: argparse.Namespace) -> int:
 
 
 def _key_create(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import add_key
+    from trizone.client.users import new_key
+    from trizone.cluster.runtime.random_source import SystemRandom
+    from trizone.dynamo.user import with_key
 
-    keyring = _keyring(arguments)
-    made: list[NewKey] = []
-
-    async def work(users: UsersClient) -> None:
-        made.append(await add_key(users, arguments.name, keyring))
-
-    _with_users(arguments, work)
-    _show_key(arguments, arguments.name, made[0])
+    shown, kept = new_key(_keyring(arguments), SystemRandom(), time.time())
+    _change(arguments, lambda user: with_key(user, kept))
+    _show_key(arguments, arguments.name, shown)
     return 0
 
 
@@ -194,13 +183,12 @@ def _key_delete(arguments: argparse.Namespace) -> int:
 
 
 def _policy_put(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import settings_of
     from trizone.dynamo.user import with_policy
     from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)
     code = _change(arguments, lambda user: with_policy(user, arguments.policy, document))
-    settings = settings_of(local_directory(arguments), arguments.config)
+    settings = _client(arguments).router_settings
     for warning in policy_warnings(document, settings.account_id, {settings.region, *settings.regions}):
         print(f"Warning: {warning}", file=sys.stderr)
     return code
@@ -221,14 +209,11 @@ def read_policy(file: str) -> str:
 
 
 def _policy_show(arguments: argparse.Namespace) -> int:
-    async def work(users: UsersClient) -> None:
-        found = (await users.all()).get(arguments.name)
-        document = found[0].policies.get(arguments.policy) if found else None
-        if document is None:
-            raise CommandError(f"The user {arguments.name} has no policy {arguments.policy}.", code=1)
-        print(document)
-
-    return _with_users(arguments, work)
+    user = _users(arguments).get(arguments.name)
+    if user is None or arguments.policy not in user.policies:
+        raise CommandError(f"The user {arguments.name} has no policy {arguments.policy}.", code=1)
+    print(user.policies[arguments.policy])
+    return 0
 
 
 def _policy_delete(arguments: argparse.Namespace) -> int:
@@ -241,24 +226,27 @@ def _policy_delete(arguments: argparse.Namespace) -> int:
 
 
 def _change(arguments: argparse.Namespace, change: Callable[[User], User]) -> int:
-    async def work(users: UsersClient) -> None:
-        await users.change(arguments.name, change)
+    from trizone.client.users import change_user
 
-    return _with_users(arguments, work)
-
-
-def _with_users(arguments: argparse.Namespace, work: Work) -> int:
-    from trizone.client.users import settings_of, with_users
-
-    asyncio.run(with_users(settings_of(local_directory(arguments), arguments.config), work))
+    _client(arguments).with_admin(lambda admin: change_user(admin, arguments.name, change))
     return 0
 
 
+def _users(arguments: argparse.Namespace) -> dict[str, User]:
+    from trizone.client.users import all_users
+
+    return _client(arguments).with_admin(all_users)
+
+
+def _client(arguments: argparse.Namespace) -> ClusterClient:
+    return connect(locate(arguments))
+
+
 def _keyring(arguments: argparse.Namespace) -> Any:
-    from trizone.client.users import key_file_of, keyring_at, settings_of
+    from trizone.client.users import key_file_of, keyring_at
     from trizone.cluster.runtime.random_source import SystemRandom
 
-    settings = settings_of(local_directory(arguments), arguments.config)
+    settings = _client(arguments).router_settings
     return keyring_at(key_file_of(settings, arguments.key_file), SystemRandom())
 
 

@@ -1,1 +1,17 @@
 """The operators' client of a running cluster, under the command line, the console and `trizone.Cluster`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from trizone.client.cluster_client import ClusterClient
+    from trizone.client.target import Target
+
+
+def connect(target: Target, variables: Mapping[str, str] | None = None) -> ClusterClient:
+    """A client, which calls nothing until it is used. `variables` override the AWS variables in the environment."""
+    from trizone.client.cluster_client import ClusterClient  # late, so that `trizone --help` is quick
+
+    return ClusterClient(target, variables or {})

@@ -1,14 +1,14 @@
-"""Which cluster a command is about: the options --data, --config and --port, and an endpoint's URL."""
+"""Which cluster a command is about: the options --data, --port, --endpoint and --config."""
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 from urllib.parse import urlsplit
 
-from trizone.errors import CommandError
+from trizone.errors import RefusedError, SetupError
 from trizone.local.arguments import number_between
 from trizone.local.ports import HOST
 
@@ -31,6 +31,16 @@ class Endpoint(NamedTuple):
         return f"{self.scheme}://{self.address}" if self.scheme else self.address
 
 
+class SettingsFiles(NamedTuple):
+    """The settings of one of a cluster's processes. Later files override earlier ones."""
+
+    paths: Sequence[str]
+
+
+Target: TypeAlias = Path | Endpoint | SettingsFiles
+"""A path is the data directory of `trizone up`."""
+
+
 def parse_endpoint(text: str) -> Endpoint:
     """An argument type: a URL, or host:port."""
     try:
@@ -46,43 +56,53 @@ def parse_endpoint(text: str) -> Endpoint:
 def add_target(
     command: argparse.ArgumentParser,
     *,
-    config: str = "",
-    endpoint: bool = False,
-    url_type: Callable[[str], Endpoint] = parse_endpoint,
+    config: str = "the settings of any of its processes",
+    url: Callable[[str], Endpoint] | None = None,
 ) -> None:
-    """Add --data and --port; --config if `config` says whose settings it takes; and an endpoint if asked for."""
-    command.set_defaults(config=[], url=None, endpoint=None)
+    """Add the options. `config` says whose settings it takes. `url` is the type of an endpoint without an option."""
+    command.set_defaults(config=[], url=None)
     command.add_argument(
         "--data", type=Path, metavar="DIR", default=DATA_DEFAULT, help="the data directory of trizone up (./data)"
     )
     others = command.add_mutually_exclusive_group()
     others.add_argument("--port", type=number_between(1, 65_535), help="or: the port of an endpoint on this machine")
-    if config:
-        others.add_argument("--config", metavar="FILE", action="append", help=f"or: {config}; may be repeated")
-    if endpoint:
-        others.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
-        others.add_argument("url", nargs="?", type=url_type, metavar="URL", help="the same as --endpoint")
+    others.add_argument("--config", metavar="FILE", action="append", help=f"or: {config}; may be repeated")
+    others.add_argument("--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="or: an endpoint")
+    if url:
+        others.add_argument("url", nargs="?", type=url, metavar="URL", help="the same as --endpoint")
 
 
-def locate(arguments: argparse.Namespace) -> Path | Endpoint:
-    """The cluster's data directory, or its endpoint if this user's `trizone up` does not run it here."""
+def locate(arguments: argparse.Namespace) -> Target:
+    """The cluster that the options name. An endpoint that this user's `trizone up` serves gives its data directory."""
+    if arguments.config:
+        return SettingsFiles(arguments.config)
     endpoint: Endpoint | None = arguments.url or arguments.endpoint
     if arguments.port:
         endpoint = Endpoint("", HOST, arguments.port)
     if endpoint is None:
         return Path(arguments.data)
     if arguments.data is not DATA_DEFAULT:
-        raise CommandError("Name the cluster either by --data or by its port or endpoint.")
+        raise SetupError("Name the cluster either by --data or by its port or endpoint.")
     from trizone.local.discovery import find_directory
 
     return find_directory(endpoint.host, endpoint.port) or endpoint
 
 
-def local_directory(arguments: argparse.Namespace, advice: str = "name its data directory with --data") -> Path:
-    """The data directory, for commands that cannot work through an endpoint. Raises CommandError with `advice`."""
-    found = locate(arguments)
+def needs_settings(endpoint: Endpoint, advice: str) -> RefusedError:
+    """The error of a command that cannot work through a router."""
+    return RefusedError(f"No trizone up of yours on this machine serves {endpoint}; {advice}.")
+
+
+def local_directory(arguments: argparse.Namespace) -> Path:
+    """The data directory, for commands that only work on `trizone up`. Raises ClientError."""
+    found, advice = locate(arguments), "name its data directory with --data"
     if isinstance(found, Endpoint):
-        raise CommandError(f"No trizone up of yours on this machine serves {found}; {advice}.", code=1)
+        raise needs_settings(found, advice)
+    if isinstance(found, SettingsFiles):
+        file = Path(found.paths[0]).resolve()
+        if not (file.is_file() and file.parent.name == "config" and (file.parents[1] / "cluster.json").exists()):
+            raise RefusedError(f"{found.paths[0]} is not a settings file that trizone up wrote; {advice}.")
+        return file.parents[1]
     return found
 
 

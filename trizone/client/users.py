@@ -4,26 +4,20 @@ from __future__ import annotations
 
 import base64
 import os
-import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from trizone.client.admin_calls import AdminConnection, call_admin
-from trizone.client.operator_access import operator_security
 from trizone.cluster.catalog.conflict import Conflict
-from trizone.cluster.clients.admin import AdminClient, raise_for_error
-from trizone.cluster.configuration import read_settings
-from trizone.cluster.net.grpc_transport import GrpcTransport
-from trizone.cluster.net.transport import Transport
-from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
+from trizone.cluster.clients.admin import raise_for_error
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
-from trizone.cluster.settings import RouterSettings, SettingsError
+from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
-from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found, with_key
-from trizone.errors import CommandError
-from trizone.local.data_directory import running_cluster
+from trizone.dynamo.errors import unavailable
+from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found
+from trizone.errors import SetupError
+from trizone.router.admin.commands import AdminConnection
 
 TRIES = 5
 KEY_ID_BYTES = 10
@@ -47,17 +41,6 @@ def default_key_file(cluster_id: str) -> Path:
     return Path(home).expanduser() / "trizone" / f"{cluster_id}.key"
 
 
-def settings_of(data: Path, files: Sequence[str]) -> RouterSettings:
-    """A router's settings, from its files or from those that `trizone up` wrote into `data`. Raises CommandError."""
-    environment: Mapping[str, str] = os.environ
-    if not files:
-        files, environment = [str(running_cluster(data).config / "router-1.toml")], {}
-    try:
-        return read_settings(RouterSettings, files, environment)
-    except SettingsError as error:
-        raise CommandError(str(error)) from None
-
-
 def key_file_of(settings: RouterSettings, given: Path | None) -> Path:
     """The cluster's key file: the one given, the settings', the environment's, or the default."""
     named = str(given or "") or settings.key_file or os.environ.get(KEY_VARIABLE, "")
@@ -65,73 +48,52 @@ def key_file_of(settings: RouterSettings, given: Path | None) -> Path:
 
 
 def keyring_at(path: Path, random: RandomSource) -> Keyring:
-    """The keys in the file, which is made if there is none. Raises CommandError."""
+    """The keys in the file, which is made if there is none. Raises SetupError."""
     try:
         if not path.exists():
             make_key_file(path, random)
         return read_keyring(path)
     except SecretError as error:
-        raise CommandError(str(error)) from None
+        raise SetupError(str(error)) from None
 
 
-class UsersClient:
-    """Calls to auto-admin. All raise CommandError."""
-
-    def __init__(self, settings: RouterSettings, transport: Transport) -> None:
-        self._settings = settings
-        self._admin = AdminClient(transport, settings.auto_admins)
-
-    async def all(self) -> dict[str, tuple[User, int]]:
-        """Users by name, with the versions of their records."""
-        topology = await AdminConnection(self._admin, self._settings.cluster_id).topology()
-        return {record.user.name: (record.user, record.version) for record in topology.users.values()}
-
-    async def create(self, user: User) -> None:
-        """Create a user."""
-        await self._call("Admin/PutUser", admin_pb2.UserRequest(name=user.name, definition=encode_user(user)))
-
-    async def change(self, name: str, change: Callable[[User], User]) -> User:
-        """Apply `change` to the user and return the result. Retries after a concurrent update."""
-        for _ in range(TRIES):
-            known = (await self.all()).get(name)
-            if known is None:
-                raise CommandError(user_not_found(name).message + ".", code=1)
-            try:
-                user = change(known[0])
-            except ApiError as error:
-                raise CommandError(_sentence(error.message), code=1) from None
-            request = admin_pb2.UserRequest(name=name, definition=encode_user(user), user_version=known[1])
-            if await self._call("Admin/PutUser", request):
-                return user
-        raise CommandError(f"The user {name} is being changed by others; try again.", code=1)
-
-    async def delete(self, name: str) -> None:
-        """Delete the user with its keys and policies."""
-        await self._call("Admin/DeleteUser", admin_pb2.UserRequest(name=name))
-
-    async def _call(self, method: str, request: admin_pb2.UserRequest) -> bool:
-        """Returns True on success, and False if the record changed concurrently."""
-        request.cluster_id = self._settings.cluster_id
-        unavailable = "No auto-admin answers: users cannot be changed now."
-        try:
-            raise_for_error(await call_admin(self._admin, method, request, admin_pb2.UserReply, unavailable))
-        except Conflict:
-            return False
-        except ApiError as error:
-            raise CommandError(_sentence(error.message), code=1) from None
-        return True
+async def all_users(admin: AdminConnection) -> dict[str, User]:
+    """The users by name. This and the other calls raise ApiError."""
+    return {record.user.name: record.user for record in (await admin.topology()).users.values()}
 
 
-Work = Callable[[UsersClient], Awaitable[None]]
+async def create_user(admin: AdminConnection, user: User) -> None:
+    """Create a user."""
+    await _call(admin, "Admin/PutUser", admin_pb2.UserRequest(name=user.name, definition=encode_user(user)))
 
 
-async def with_users(settings: RouterSettings, work: Work) -> None:
-    """Do something with a cluster's users. Raises CommandError."""
-    transport = GrpcTransport(operator_security(settings))
+async def change_user(admin: AdminConnection, name: str, change: Callable[[User], User]) -> None:
+    """Apply `change` to the user. Retries after a concurrent update."""
+    for _ in range(TRIES):
+        known = next((each for each in (await admin.topology()).users.values() if each.user.name == name), None)
+        if known is None:
+            raise user_not_found(name)
+        request = admin_pb2.UserRequest(
+            name=name, definition=encode_user(change(known.user)), user_version=known.version
+        )
+        if await _call(admin, "Admin/PutUser", request):
+            return
+    raise unavailable(f"The user {name} is being changed by others; try again.")
+
+
+async def delete_user(admin: AdminConnection, name: str) -> None:
+    """Delete the user with its keys and policies."""
+    await _call(admin, "Admin/DeleteUser", admin_pb2.UserRequest(name=name))
+
+
+async def _call(admin: AdminConnection, method: str, request: admin_pb2.UserRequest) -> bool:
+    """Returns True on success, and False if the record changed concurrently."""
+    request.cluster_id = admin.cluster_id
     try:
-        await work(UsersClient(settings, transport))
-    finally:
-        await transport.close()
+        raise_for_error(await admin.call(method, request, admin_pb2.UserReply, "users cannot be changed now"))
+    except Conflict:
+        return False
+    return True
 
 
 # --- credentials ---
@@ -152,14 +114,3 @@ def new_session(user: str, seconds: int, keyring: Keyring, random: RandomSource,
     expires = int(now) + seconds
     token = session_token(Session(user, secret.encode(), expires), access_key, keyring, random)
     return NewKey(access_key, secret, token, expires)
-
-
-async def add_key(users: UsersClient, name: str, keyring: Keyring) -> NewKey:
-    """Add an access key to the user."""
-    shown, kept = new_key(keyring, SystemRandom(), time.time())
-    await users.change(name, lambda user: with_key(user, kept))
-    return shown
-
-
-def _sentence(message: str) -> str:
-    return message if message.endswith(".") else f"{message}."

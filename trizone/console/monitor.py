@@ -4,21 +4,14 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping
 from typing import Final
 
-import msgspec
-
 from trizone.cli.fault import DEFAULT_SECONDS
-from trizone.client import endpoint_client
-from trizone.client.status import endpoint_status
-from trizone.client.target import Endpoint
+from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
-from trizone.cluster.faults.model import PATH as FAULTS_PATH
-from trizone.cluster.faults.model import FaultStatus, fault_from
+from trizone.cluster.faults.model import FaultStatus
 from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes
-from trizone.errors import CommandError
-from trizone.faults import ANSWER_S
+from trizone.errors import ClientError
 
 EVENTS_KEPT: Final = 100
 QUICK_SURVEYS_MAX: Final = 20
@@ -33,10 +26,9 @@ UNWATCHED_S: Final = 30.0
 class ClusterMonitor:
     """`events` has Unix times and sentences, newest first."""
 
-    def __init__(self, endpoint: Endpoint, variables: Mapping[str, str]) -> None:
+    def __init__(self, client: ClusterClient) -> None:
         self.events: list[tuple[float, str]] = []
-        self._endpoint = endpoint
-        self._variables = variables
+        self._client = client
         self._lock = threading.Lock()
         self._picture: ClusterPicture | None = None
         self._taken_at = 0.0
@@ -44,7 +36,7 @@ class ClusterMonitor:
         self._outdated = False
 
     def picture(self) -> ClusterPicture:
-        """A recent picture. Blocks, and raises CommandError."""
+        """A recent picture. Blocks, and raises ClientError."""
         with self._lock:
             old, now = self._picture, time.monotonic()
             if old is not None and now - self._taken_at < old.refresh_s and not self._outdated:
@@ -58,10 +50,8 @@ class ClusterMonitor:
             return new
 
     def inject(self, kind: str, node: str) -> None:
-        """Kill, freeze or restart a node, as `trizone fault add` does. Blocks, and raises CommandError."""
-        fault = fault_from({"kind": kind, "node": node, "seconds": None if kind == "restart" else DEFAULT_SECONDS})
-        request = endpoint_client.AdminRequest("PUT", FAULTS_PATH, msgspec.json.encode(fault), ANSWER_S)
-        endpoint_client.send(self._endpoint, request, self._variables)
+        """Kill, freeze or restart a node, as `trizone fault add` does. Blocks, and raises ClientError."""
+        self._client.router.add_fault(kind, node=node, seconds=None if kind == "restart" else DEFAULT_SECONDS)
         self.invalidate()
 
     def invalidate(self) -> None:
@@ -81,15 +71,13 @@ class ClusterMonitor:
         return self._read(PATH)
 
     def _read(self, path: str) -> ClusterPicture:
-        return ClusterPicture(endpoint_status(self._endpoint, path, self._variables), self._active_faults())
+        return ClusterPicture(self._client.status(path), self._active_faults())
 
     def _active_faults(self) -> list[FaultStatus] | None:
-        request = endpoint_client.AdminRequest("GET", FAULTS_PATH, timeout_s=FAULTS_ANSWER_S)
         try:
-            body = endpoint_client.send(self._endpoint, request, self._variables)[1]
-        except CommandError:
+            return self._client.router.faults("GET", timeout_s=FAULTS_ANSWER_S)
+        except ClientError:
             return None
-        return msgspec.json.decode(body, type=list[FaultStatus])
 
 
 def _absent(picture: ClusterPicture) -> set[str]:

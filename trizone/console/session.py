@@ -8,22 +8,20 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-import msgspec
-
 from trizone.cli.table_files.schema import schema_of
-from trizone.client import endpoint_client
-from trizone.client.api_client import UNSIGNED, ApiClient
+from trizone.client.cluster_client import ClusterClient
+from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys
 from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
 from trizone.console.model.table_view import TableDetails, create_request
 from trizone.console.monitor import ClusterMonitor
 from trizone.dynamo.errors import ApiError
-from trizone.errors import CommandError
+from trizone.errors import ClientError, CommandError
 
 CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")
-EXPECTED_ERRORS: Final = (ApiError, CommandError, ValueError, OSError)
+EXPECTED_ERRORS: Final = (ApiError, ClientError, CommandError, ValueError, OSError)
 """Bad input, refusals and outages, which pages show to the user."""
 
 
@@ -35,8 +33,8 @@ class ConsoleSession:
         self.endpoint = endpoint
         self.options = ClientOptions(str(endpoint), region, any(credentials), bundle and os.path.abspath(bundle))
         self.variables = {"AWS_REGION": region} | dict(zip(CREDENTIAL_VARIABLES, credentials, strict=True))
-        self.monitor = ClusterMonitor(endpoint, self.variables)
-        self._client = ApiClient(endpoint, self.variables, interactive=True)
+        self.monitor = ClusterMonitor(ClusterClient(endpoint, self.variables))
+        self._client = RouterClient(endpoint, self.variables, interactive=True)
 
     def close(self) -> None:
         """Forget the credentials, so that pages that are still open lose their access."""
@@ -80,10 +78,8 @@ class ConsoleSession:
         return TableDetails(TableDefinition(request, schema.ttl_attribute, recovers), described, ttl, recovery)
 
     def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
-        """Of the table and its global indexes. Raises CommandError."""
-        request = endpoint_client.AdminRequest("GET", hot_keys.PATH + name)
-        body = endpoint_client.send(self.endpoint, request, self.variables)[1]
-        return msgspec.json.decode(body, type=list[hot_keys.HotKeys])
+        """Of the table and its global indexes. Raises ClientError."""
+        return self._client.hot_keys(name)
 
     def _optional(self, operation: str, **request: str) -> Json:
         """Empty if a policy denies it, or the table is not active yet."""

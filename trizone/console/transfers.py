@@ -11,7 +11,7 @@ from typing import Final
 
 import orjson
 
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
@@ -27,7 +27,7 @@ class SearchExport:
 
     def __init__(self, session: ConsoleSession, table: TableDefinition, search: ApiAction) -> None:
         self.items = 0
-        self._client = ApiClient(session.endpoint, session.variables)
+        self._client = RouterClient(session.endpoint, session.variables)
         self._search = search
         self._columns: dict[Column, None] = dict.fromkeys(table.key().items())
 

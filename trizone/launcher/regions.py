@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
-import json
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from trizone.errors import CommandError
 from trizone.launcher.composition import RegionPlan
@@ -23,10 +21,8 @@ from trizone.launcher.greeting import regions_greeting
 from trizone.launcher.launcher import Launcher, announce_ready, found_or_founded, on_signals
 from trizone.launcher.options import UpOptions, check_options
 from trizone.local import ports
-from trizone.local.data_directory import REGIONS_FILE, DataDirectory, write_json
+from trizone.local.data_directory import REGIONS_FILE, REGIONS_FORMAT, DataDirectory, known_replicators, write_json
 from trizone.local.temporary import temporary_folder
-
-FORMAT = 1
 
 
 @dataclass(frozen=True)
@@ -122,24 +118,10 @@ def region_ports(path: Path, names: Sequence[str], endpoint: int) -> dict[str, R
         running = {name for name in known if DataDirectory(path / name).in_use()}
         chosen = ports.choose({name: ("replicator",) for name in names if name not in running}, taken, shared=True)
         replicators = {name: purposes["replicator"] for name, purposes in chosen.items()}
-        write_json(path / REGIONS_FILE, {"format": FORMAT, "replicators": replicators})
+        write_json(path / REGIONS_FILE, {"format": REGIONS_FORMAT, "replicators": replicators})
     return {
         name: RegionPorts(endpoint + number if endpoint else 0, replicators[name]) for number, name in enumerate(names)
     }
-
-
-def known_replicators(path: Path) -> dict[str, int]:
-    """The replicators' ports by region, as the last start had them. Raises CommandError."""
-    try:
-        content: Any = json.loads((path / REGIONS_FILE).read_text(encoding="utf-8"))
-    except FileNotFoundError:
-        return {}
-    except (OSError, ValueError, RecursionError):
-        raise CommandError(f"{path / REGIONS_FILE} cannot be read as JSON.") from None
-    found = content.get("replicators") if isinstance(content, dict) and content.get("format") == FORMAT else None
-    if not isinstance(found, dict) or not all(isinstance(port, int) for port in found.values()):
-        raise CommandError(f"{path / REGIONS_FILE} does not hold what Trizone writes there.")
-    return found
 
 
 @contextmanager

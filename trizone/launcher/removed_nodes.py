@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from trizone.client.status import survey_as_operator
+from trizone.client.cluster_client import survey_as_operator
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import common_pb2
 from trizone.launcher.composition import ProcessSpec

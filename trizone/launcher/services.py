@@ -9,15 +9,13 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.fault_controller import FaultController
 from trizone.autoadmin.service import AutoAdmin
-from trizone.client.admin_calls import AdminConnection
-from trizone.client.splitting import follow_job, start_split
-from trizone.client.throttle_switch import set_table_switch
 from trizone.cluster.catalog.splits import SplitDetail
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
@@ -31,9 +29,11 @@ from trizone.cluster.runtime.tasks import Tasks, start
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
+from trizone.errors import CommandError
 from trizone.launcher.composition import zones_of
 from trizone.replicator.service import Replicator
 from trizone.router.access.credentials import KnownKey
+from trizone.router.admin.commands import AdminConnection, SplitPartition, ThrottleTable, follow_job
 from trizone.router.service import Router
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
@@ -135,17 +135,17 @@ class Services:
     async def split(self, table: str, at: object = None, *, partition: int = 0) -> tuple[int, int]:
         """As `Cluster.split`."""
         async with self._admin_connection() as admin:
-            job = await follow_job(admin, await start_split(admin, table, at, partition))
+            job = await follow_job(admin.run, await admin.run(SplitPartition(table, at, partition)))
         detail = job.details(SplitDetail)
         if job.state != "COMPLETED":
             raise RuntimeError(f"partition {detail.parent} did not split: {job.note}")
         await self.router.catalog.refresh()
         return detail.left, detail.right
 
-    async def set_throttling(self, table: str, switch: str) -> None:
+    async def set_throttling(self, table: str, switch: Literal["on", "off", "default"]) -> None:
         """As `Cluster.set_throttling`."""
         async with self._admin_connection() as admin:
-            await set_table_switch(admin, table, switch)
+            await admin.run(ThrottleTable(table, switch))
             changed_at = (await admin.topology()).at
         await self.router.catalog.refresh()
         with suppress(TimeoutError):  # a node that is frozen or cut off follows later
@@ -156,12 +156,15 @@ class Services:
 
     @asynccontextmanager
     async def _admin_connection(self) -> AsyncIterator[AdminConnection]:
-        """An ApiError in the block becomes a ValueError."""
+        """An ApiError in the block becomes a ValueError, or a CommandError if auto-admin is unavailable."""
         async with AsyncExitStack() as stack:
             try:
-                yield AdminConnection(AdminClient(self._transport(stack), self._admin_addresses), self._cluster_id)
+                admin = AdminClient(self._transport(stack), self._admin_addresses)
+                yield AdminConnection(admin, Topology(self._cluster_id), SystemRandom())
             except ApiError as error:
-                raise ValueError(error.message) from None
+                raise (
+                    CommandError(error.message, code=1) if error.status == 503 else ValueError(error.message)
+                ) from None
 
     async def add_router(self, **settings: Any) -> Router:
         """Start another router, on a port of its own."""

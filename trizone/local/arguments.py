@@ -12,6 +12,10 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 
 SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": "create"}
 """What other tools call our commands."""
+SHARED_OPTIONS = ("--config", "--endpoint", "--endpoint-url")
+"""Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
+FIRST_OPTIONS = ("--credentials", "--data", "--help", "--port", "--tls")
+"""The first release let one letter stand for each, so they win over later options."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -30,6 +34,11 @@ class Parser(argparse.ArgumentParser):
             meant = closest(unknown[0].partition("=")[0].lstrip("-"), options)
             self.error(f"unrecognized arguments: {' '.join(unknown)}", options.get(meant or ""))
         return parsed, unknown
+
+    def _get_option_tuples(self, option_string: str) -> Any:
+        found = super()._get_option_tuples(option_string)
+        found = [each for each in found if each[1] not in SHARED_OPTIONS] or found[:1]
+        return [each for each in found if each[1] in FIRST_OPTIONS] or found
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         try:

@@ -26,6 +26,7 @@ from trizone.errors import CommandError
 
 FORMAT = 1
 REGIONS_FILE = "regions.json"
+REGIONS_FORMAT = 1
 OWN_NAMES = {"lock", "config", "logs", "archive"}
 """The entries that a first start creates before it writes cluster.json, and the one that users may fill first."""
 LOCK_PATIENCE_S = 3.0
@@ -234,6 +235,22 @@ def running_cluster(path: Path) -> DataDirectory:
     if not directory.in_use():
         raise CommandError(f"The cluster in {directory} is not running.", code=1)
     return directory
+
+
+def known_replicators(path: Path) -> dict[str, int]:
+    """The replicators' ports by region, as the last start had them. Raises CommandError."""
+    try:
+        content: Any = json.loads((path / REGIONS_FILE).read_text(encoding="utf-8"))
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError, RecursionError):
+        raise CommandError(f"{path / REGIONS_FILE} cannot be read as JSON.") from None
+    found = (
+        content.get("replicators") if isinstance(content, dict) and content.get("format") == REGIONS_FORMAT else None
+    )
+    if not isinstance(found, dict) or not all(isinstance(port, int) for port in found.values()):
+        raise CommandError(f"{path / REGIONS_FILE} does not hold what Trizone writes there.")
+    return found
 
 
 def _converted(content: Any, kind: type[T], path: Path) -> T:

@@ -17,7 +17,7 @@ import pytest
 from tests.integration.backups.seaweed import Seaweed
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.support.launching import eventually, finished, pids_of, running, status_of
-from trizone.client.api_client import connect
+from trizone.client import connect
 from trizone.dynamo.errors import ApiError
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
@@ -88,7 +88,7 @@ def cluster_with_load(data, **settings):
         "--port", "0", "--data", str(data), *(f"--set={key}={value}" for key, value in settings.items())
     ) as up:
         up.endpoint()
-        with connect(data) as client:
+        with connect(data).api() as client:
             yield Load(client)
 
 

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from bench.harness.browser import CHROMIUM, chromium
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 
 
@@ -39,5 +39,5 @@ def page(context):
 
 @pytest.fixture(scope="module")
 def api(endpoint):
-    with contextlib.closing(ApiClient(parse_endpoint(endpoint), {})) as client:
+    with contextlib.closing(RouterClient(parse_endpoint(endpoint), {})) as client:
         yield client

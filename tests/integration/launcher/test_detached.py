@@ -16,11 +16,12 @@ import pytest
 from tests.integration.launcher.calls import connect, create_table
 from tests.support.launching import READY, eventually, finished, is_alive, isolated, running, trizone_command
 from trizone.__main__ import main
-from trizone.client.status import endpoint_status, read_status
-from trizone.client.target import Endpoint
-from trizone.errors import CommandError
+from trizone.client.cluster_client import ClusterClient
+from trizone.client.target import Endpoint, SettingsFiles
+from trizone.errors import ClientError
 from trizone.local.data_directory import DataDirectory
 from trizone.local.discovery import find_directory
+from trizone.router.admin.commands import ManageNodes, SplitPartition, ThrottleTable
 
 LONG_NAME = "orders." + "x" * 248
 
@@ -95,8 +96,8 @@ def test_a_router_shows_the_status_to_admins_only(cluster, trizone, monkeypatch)
     def outcome(**environment):
         monkeypatch.setattr(os, "environ", environment)
         try:
-            return endpoint_status(Endpoint("", "127.0.0.1", cluster.port)).tables[0].name
-        except CommandError as error:
+            return ClusterClient(Endpoint("", "127.0.0.1", cluster.port), {}).status().tables[0].name
+        except ClientError as error:
             return str(error)
         finally:
             monkeypatch.undo()
@@ -135,7 +136,7 @@ def test_a_cluster_is_ready_without_a_removed_node_and_takes_a_new_one_in_its_pl
         assert "5 storage nodes" in up.line_with(READY, 90)
         up.line_with(f"{name} was removed from the cluster and stays stopped")
         assert name not in trizone("status", "--data", data)
-        create_table(connect(read_status(data).endpoint))
+        create_table(connect(ClusterClient(data, {}).status().endpoint))
     shutil.rmtree(data / "nodes" / name)
     with running(*options) as up:
         assert "6 storage nodes" in up.line_with(READY, 90)
@@ -153,7 +154,7 @@ def test_regions_in_the_background_in_a_folder_with_an_awkward_name(tmp_path, tr
         assert "no global tables yet" in pasted(started.stdout, "regions status")
         url = started.stdout.removeprefix(READY).split()[0]
         assert len(json.loads(trizone("regions", "status", "--json", url))) == 2
-        (router,) = [each for each in read_status(data / "eu-west-1").processes if each.role == "router"]
+        (router,) = [each for each in ClusterClient(data / "eu-west-1", {}).status().processes if each.role == "router"]
         (remote,) = json.loads(trizone("regions", "status", "--json", router.address))  # no launcher has this port
         assert (remote["region"], remote["peers"][0]["region"]) == ("eu-west-1", "us-east-1")
         assert trizone("status", "--data", data).count("no tables yet") == 2
@@ -215,3 +216,15 @@ def test_a_cluster_started_with_closed_streams_keeps_its_lock(tmp_path):
     finally:
         os.kill(launcher, signal.SIGTERM)
     eventually(lambda: not directory.in_use(), 60)
+
+
+def test_with_mutual_tls_a_router_runs_only_the_commands_of_its_role(cluster, monkeypatch):
+    monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+    variables = cluster.keys | {"AWS_CA_BUNDLE": f"{cluster.data}/certs/ca.pem"}
+    remote = ClusterClient(Endpoint("", "127.0.0.1", cluster.port), variables)
+    assert remote.run(ThrottleTable(LONG_NAME, "default")) is False
+    assert len(remote.run(ManageNodes())[0]) == 3
+    with pytest.raises(ClientError, match="needs the operator's certificate; name the cluster with --config"):
+        remote.run(SplitPartition(LONG_NAME))
+    configured = ClusterClient(SettingsFiles([f"{cluster.data}/config/router-1.toml"]), cluster.keys)
+    assert configured.router.hot_keys(LONG_NAME)

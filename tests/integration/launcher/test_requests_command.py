@@ -11,8 +11,9 @@ from tests.integration.api.streams import create, failure, key
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
 from trizone.cli.request_watch import Watcher
+from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.errors import CommandError
+from trizone.errors import AccessError
 
 
 def test_requests_are_printed_as_they_come(trizone_cluster, trizone_client):
@@ -47,10 +48,10 @@ def test_watching_needs_credentials_where_requests_do(monkeypatch, capsys):
     with Cluster(credentials=("ADMIN", "right")) as cluster:
         for secret in ("", "wrong"):
             monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", secret)
-            with pytest.raises(CommandError, match="refused the request"):
-                Watcher(parse_endpoint(cluster.endpoint))
+            with pytest.raises(AccessError, match="refused the request"):
+                Watcher(RouterClient(parse_endpoint(cluster.endpoint)))
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "right")
-        watcher = Watcher(parse_endpoint(cluster.endpoint))
+        watcher = Watcher(RouterClient(parse_endpoint(cluster.endpoint)))
         cluster.client().list_tables()
         assert [record.operation for record in watcher.poll()] == ["ListTables"]
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")

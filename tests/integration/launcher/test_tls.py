@@ -21,8 +21,8 @@ from tests.support.certificates import Authority
 from tests.support.launching import READY, Up, eventually, finished, running, status_of, trizone_command
 from tests.support.throttled import create, item, units
 from trizone.__main__ import main
+from trizone.client.cluster_client import ClusterClient
 from trizone.client.operator_access import operator_security
-from trizone.client.users import settings_of
 from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
@@ -155,7 +155,7 @@ def _without_certificate(host: str, port: int) -> bytes:
 def test_protobuf_garbage_of_a_member_breaks_nothing(client: Any, data: Path) -> None:
     cluster = DataDirectory(data).cluster()
     assert cluster is not None
-    security = operator_security(settings_of(data, []))
+    security = operator_security(ClusterClient(data, {}).settings)
     assert isinstance(security, Security)
 
     async def send() -> None:

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.__main__ import main
-from trizone.client.endpoint_client import signed_headers
+from trizone.client.router_client import signed_headers
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError
-from trizone.errors import CommandError
+from trizone.errors import CommandError, SetupError
 from trizone.launcher.composition import overridden
 from trizone.launcher.logs import show_logs
 from trizone.launcher.options import UpOptions, check_options
@@ -22,13 +22,13 @@ KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESS
 
 
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
-    monkeypatch.setattr("trizone.client.endpoint_client.time", SimpleNamespace(time=lambda: 1e9))
+    monkeypatch.setattr("trizone.client.router_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
     assert signed_headers("h", "/", from_windows) == signed_headers("h", "/", KEYS)
 
 
 def test_typographic_quotes_around_a_key_are_named():
-    with pytest.raises(CommandError, match="AWS_ACCESS_KEY_ID cannot contain '“'"):
+    with pytest.raises(SetupError, match="AWS_ACCESS_KEY_ID cannot contain '“'"):
         signed_headers("h", "/", KEYS | {"AWS_ACCESS_KEY_ID": "“key”"})
 
 

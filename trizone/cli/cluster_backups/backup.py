@@ -20,7 +20,6 @@ from trizone.cli.cluster_backups.copies import (
     own_root,
     shown_time,
 )
-from trizone.client.admin_calls import AdminConnection
 from trizone.cluster.archive.catalog_copy import (
     LATEST,
     RETIRED_CATALOGS,
@@ -38,6 +37,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, print_table, printable
+from trizone.router.admin.commands import AdminConnection
 
 
 async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str | None) -> None:

@@ -9,7 +9,8 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from trizone.client.target import Endpoint, add_target, local_directory, parse_endpoint
+from trizone.client import connect
+from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
 from trizone.local.arguments import Parser
 
 CLOCKS_DIFFER_S = 60
@@ -44,7 +45,7 @@ def add_archive_commands(commands: argparse._SubParsersAction[Parser]) -> None:
         "--set", type=_setting, metavar="NAME=VALUE", action="append", default=[], help="a setting, such as s3_endpoint"
     )
     verify.add_argument("--json", action="store_true", help="for programs")
-    add_target(verify, config="the settings of any of its processes", endpoint=True, url_type=_endpoint)
+    add_target(verify, url=_endpoint)
     verify.set_defaults(run=_verify)
 
 
@@ -99,12 +100,11 @@ def _name(text: str) -> str:
 async def _run(arguments: argparse.Namespace) -> int:
     from trizone.cli.cluster_backups import backup, restore
     from trizone.cli.cluster_backups.copies import open_archive
-    from trizone.client.admin_calls import connect_admin
-    from trizone.client.users import settings_of
 
-    settings = settings_of(local_directory(arguments), arguments.config)
+    client = connect(locate(arguments))
+    settings = client.router_settings
     with open_archive(settings) as store:
-        async with connect_admin(settings) as admin:
+        async with client.admin() as admin:
             if arguments.action == "restore":
                 keys = restore.Keys(arguments.key_file, arguments.without_keys)
                 await restore.restore_cluster(admin, store, settings, arguments.name, keys, arguments.time)

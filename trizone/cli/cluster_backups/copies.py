@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from trizone.client.admin_calls import AdminConnection
 from trizone.cluster.archive.catalog_copy import (
     CATALOGS,
     LATEST,
@@ -30,6 +29,7 @@ from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
 from trizone.errors import CommandError
+from trizone.router.admin.commands import AdminConnection
 
 POLL_S = 0.2
 

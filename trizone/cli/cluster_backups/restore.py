@@ -25,7 +25,6 @@ from trizone.cli.cluster_backups.copies import (
     shown_time,
 )
 from trizone.cli.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
-from trizone.client.admin_calls import AdminConnection
 from trizone.client.users import key_file_of, keyring_at
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError
@@ -52,6 +51,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.user import User, encode_user
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, printable
+from trizone.router.admin.commands import AdminConnection
 from trizone.router.tables.stream_definitions import new_stream
 
 T = TypeVar("T")

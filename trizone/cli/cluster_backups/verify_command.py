@@ -15,19 +15,18 @@ from typing import Any, Final
 
 from trizone.cli.cluster_backups.copies import exact_time, open_archive
 from trizone.cli.cluster_backups.verify import ArchiveCheck, Finding, Report
-from trizone.client.status import KINDS, configured_survey, endpoint_survey, local_survey
-from trizone.client.target import DATA_DEFAULT, Endpoint, locate
+from trizone.client import connect
+from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, locate
 from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of
 from trizone.cluster.archive.manifest import Period
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.survey import Survey
-from trizone.cluster.configuration import environment_values, read_closest_settings
-from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings, SettingsError
+from trizone.cluster.configuration import environment_values
+from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
 from trizone.cluster.wire import admin_pb2, common_pb2
-from trizone.errors import CommandError
+from trizone.errors import ClientError, CommandError
 from trizone.launcher.composition import overridden
-from trizone.local.data_directory import clusters_in
 from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable, progress_bar
 
 TERMINAL_PAUSE_S: Final = 0.2
@@ -81,15 +80,16 @@ def _url(archive: str) -> str:
 
 
 def _surveys(arguments: argparse.Namespace) -> list[tuple[Settings, Survey]]:
-    if arguments.config:
-        return [configured_survey(arguments.config)]
-    if isinstance(target := locate(arguments), Endpoint):
-        return [(_plain_settings([]), endpoint_survey(target))]
-    clusters = clusters_in(target)
+    client = connect(locate(arguments))
+    if isinstance(client.target, Endpoint):
+        return [(_plain_settings([]), client.survey())]
+    regions = client.regions()
     try:
-        return [local_survey(each.path) for each in [each for each in clusters if each.in_use()] or clusters]
-    except CommandError as error:
-        raise CommandError(f"{error}\nWithout a cluster, name the archive with --archive.", code=error.code) from None
+        return [(each.settings, each.survey()) for each in regions]
+    except ClientError as error:
+        if arguments.config:
+            raise
+        raise type(error)(f"{error}\nWithout a cluster, name the archive with --archive.") from None
 
 
 def _plain_settings(files: list[str]) -> Settings:
@@ -97,10 +97,7 @@ def _plain_settings(files: list[str]) -> Settings:
     if not files:
         given = {name: value for name, value in environment_values(os.environ).items() if name.startswith("s3_")}
         return overridden(RouterSettings(cluster_id="none", name="none", auto_admins=("127.0.0.1:1",)), given)
-    try:
-        return read_closest_settings(KINDS, files, os.environ)
-    except SettingsError as error:
-        raise CommandError(str(error)) from None
+    return connect(SettingsFiles(files)).settings
 
 
 class _Progress:

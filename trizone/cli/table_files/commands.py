@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from trizone.client.target import add_target, locate
+from trizone.client import connect
+from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.local.arguments import Parser
 
 
@@ -15,7 +16,7 @@ def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     export.add_argument("name", metavar="NAME", help="the table")
     export.add_argument("folder", type=Path, metavar="FOLDER", help="it gets the layout of a DynamoDB export")
     export.add_argument("--format", choices=("json", "ion"), default="json", help="of the data files (json)")
-    add_target(export, endpoint=True)
+    add_target(export, url=parse_endpoint)
     export.set_defaults(run=_export)
 
     load = actions.add_parser("import", help="create a table from an export, or from CSV, JSON or Ion files")
@@ -30,7 +31,7 @@ def add_file_commands(actions: argparse._SubParsersAction[Parser]) -> None:
     load.add_argument("--delimiter", type=_delimiter, default="", help="of CSV: one character, or tab (detected)")
     load.add_argument("--number", action="append", default=[], metavar="COLUMN", help="a CSV column of numbers")
     load.add_argument("--encoding", type=_encoding, default="", help="of the files, such as cp1252 (UTF-8)")
-    add_target(load, endpoint=True)
+    add_target(load, url=parse_endpoint)
     load.set_defaults(run=_import)
 
 
@@ -57,16 +58,14 @@ def _encoding(text: str) -> str:
 
 def _export(arguments: argparse.Namespace) -> int:
     from trizone.cli.table_files.exporting import export_table
-    from trizone.client.api_client import connect
 
-    with connect(locate(arguments)) as client:
+    with connect(locate(arguments)).api() as client:
         export_table(client, arguments.name, arguments.folder, "ION" if arguments.format == "ion" else "DYNAMODB_JSON")
     return 0
 
 
 def _import(arguments: argparse.Namespace) -> int:
     from trizone.cli.table_files.importing import import_table
-    from trizone.client.api_client import connect
 
-    with connect(locate(arguments)) as client:
+    with connect(locate(arguments)).api() as client:
         return import_table(client, arguments)

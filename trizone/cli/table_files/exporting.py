@@ -12,7 +12,7 @@ import msgspec
 
 from trizone.cli.table_files.progress import clear_progress, show_progress
 from trizone.cli.table_files.schema import SCHEMA_FILE, describe_fully
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.objects.store import ObjectStoreError
 from trizone.cluster.runtime.clock import SystemClock
@@ -30,7 +30,7 @@ class _ScanPage(msgspec.Struct, rename="pascal"):
     last_evaluated_key: Any = None
 
 
-def export_table(client: ApiClient, name: str, folder: Path, export_format: ExportFormat) -> None:
+def export_table(client: RouterClient, name: str, folder: Path, export_format: ExportFormat) -> None:
     """Add an export to the folder. Raises CommandError and ApiError."""
     schema, clock, random = describe_fully(client, name), SystemClock(), SystemRandom()
     table, now = schema["Table"], clock.wall()
@@ -58,7 +58,7 @@ def export_table(client: ApiClient, name: str, folder: Path, export_format: Expo
     print(printable(f"Exported {counted(state.items, 'item')} of {table['TableName']} to {folder / export.key('')}"))
 
 
-async def _scan(client: ApiClient, name: str, expected: int) -> AsyncIterator[RecordPage]:
+async def _scan(client: RouterClient, name: str, expected: int) -> AsyncIterator[RecordPage]:
     request, items = {"TableName": name, "ConsistentRead": True}, 0
     while True:
         page = msgspec.json.decode(await asyncio.to_thread(client.send, "Scan", request), type=_ScanPage)

@@ -15,7 +15,7 @@ import orjson
 from trizone.cli.table_files.progress import clear_progress, show_progress, warn
 from trizone.cli.table_files.schema import Schema, create_table, read_schema, schema_of, schema_with_keys
 from trizone.cli.table_files.sources import FORMATS, Source, find_source
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.item import KEY_NAME_SIZE_MAX
@@ -36,7 +36,7 @@ SAMPLE_NAMES: Final = 10_000
 MESSAGE_LENGTH_MAX: Final = 1_000
 
 
-def import_table(client: ApiClient, arguments: argparse.Namespace) -> int:
+def import_table(client: RouterClient, arguments: argparse.Namespace) -> int:
     """Import the good rows and report the others. Returns the exit code; raises CommandError and ApiError."""
     if arguments.sort_key and (not arguments.key or arguments.key[0] == arguments.sort_key[0]):
         raise CommandError("--sort-key needs --key, with another attribute.")
@@ -51,7 +51,7 @@ def import_table(client: ApiClient, arguments: argparse.Namespace) -> int:
         clear_progress()
 
 
-def _import(client: ApiClient, files: _Input, arguments: argparse.Namespace) -> int:
+def _import(client: RouterClient, files: _Input, arguments: argparse.Namespace) -> int:
     for kind in {kind for _, kind in files.source.files}:
         if advice := missing_library(kind):
             raise CommandError(f"{advice}.")
@@ -85,7 +85,7 @@ def _import(client: ApiClient, files: _Input, arguments: argparse.Namespace) -> 
     return 1 if files.errors or files.source.damaged else 0
 
 
-def _existing(client: ApiClient, name: str, given: Schema | None, *, append: bool) -> Schema | None:
+def _existing(client: RouterClient, name: str, given: Schema | None, *, append: bool) -> Schema | None:
     try:
         schema = schema_of(client.call("DescribeTable", TableName=name))
     except ApiError as error:
@@ -195,7 +195,7 @@ class _Input:
                 done += file.tell()
 
 
-def _write(client: ApiClient, name: str, writes: list[Any], rounds: Iterator[list[Any]]) -> None:
+def _write(client: RouterClient, name: str, writes: list[Any], rounds: Iterator[list[Any]]) -> None:
     """Send each round while the next is read. Rounds do not overlap, so the last row of a key wins."""
     with ThreadPoolExecutor(CONNECTIONS) as pool:
         try:
@@ -213,6 +213,6 @@ def _write(client: ApiClient, name: str, writes: list[Any], rounds: Iterator[lis
             raise
 
 
-def _write_batch(client: ApiClient, requests: dict[str, list[Any]]) -> None:
+def _write_batch(client: RouterClient, requests: dict[str, list[Any]]) -> None:
     while requests := client.call("BatchWriteItem", RequestItems=requests)["UnprocessedItems"]:
         client.pause(0.2)

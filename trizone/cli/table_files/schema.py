@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from trizone.client.api_client import ApiClient
+from trizone.client.router_client import RouterClient
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, Table
@@ -38,7 +38,7 @@ class Schema(NamedTuple):
         return Table(0, "", 0, types, KeySchema(names[:1], names[1:]), 0.0, local_indexes=local, global_indexes=global_)
 
 
-def describe_fully(client: ApiClient, name: str) -> dict[str, Any]:
+def describe_fully(client: RouterClient, name: str) -> dict[str, Any]:
     """The content of a schema file. Raises ApiError."""
     described = client.call("DescribeTable", TableName=name)
     tags = client.call("ListTagsOfResource", ResourceArn=described["Table"]["TableArn"])
@@ -88,7 +88,7 @@ def schema_with_keys(types: dict[str, str]) -> Schema:
     return schema_of({"KeySchema": keys, "AttributeDefinitions": definitions})
 
 
-def create_table(client: ApiClient, name: str, schema: Schema) -> None:
+def create_table(client: RouterClient, name: str, schema: Schema) -> None:
     """Create the table and wait for it. Raises ApiError."""
     client.send("CreateTable", schema.request | {"TableName": name})
     while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":

@@ -10,7 +10,7 @@ from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.widgets import ActionButton, box, text, text_field
-from trizone.errors import CommandError
+from trizone.errors import ClientError
 
 HEADINGS = ("Name", "State", "Key")
 FIGURES = ("Indexes", "Partitions", "Items", "Size", "Read units/s", "Write units/s")
@@ -24,7 +24,7 @@ async def tables_page(frame: PageFrame) -> None:
     def read() -> dict[str, Cells]:
         try:
             return session.monitor.picture().table_rows
-        except CommandError:  # only admins see the cluster
+        except ClientError:  # only admins see the cluster
             return {
                 name: [table_link(name), *[UNKNOWN] * len(HEADINGS[1:] + FIGURES)] for name in session.table_names()
             }

@@ -11,10 +11,11 @@ from typing import Generic, TypeVar
 from nicegui import ui
 from nicegui.elements.mixins.text_element import TextElement
 
-from trizone.client.endpoint_client import ADVICE
+from trizone.client.router_client import ADVICE
 from trizone.console.model.cells import badge
 from trizone.console.session import EXPECTED_ERRORS
 from trizone.dynamo.errors import ApiError
+from trizone.errors import AccessError
 
 T = TypeVar("T")
 MESSAGE_LENGTH_MAX = 1_000
@@ -93,7 +94,7 @@ def sheet(title: str) -> Iterator[ui.dialog]:
 
 def message_of(error: Exception) -> str:
     """An expected error as the user reads it."""
-    if str(error).endswith(ADVICE):  # which is about a command's environment
+    if isinstance(error, AccessError):  # its advice is about a command's environment
         return f"Only admins see this page; Tables needs no admin. {str(error).removesuffix(ADVICE)}"
     return (error.message if isinstance(error, ApiError) else str(error))[:MESSAGE_LENGTH_MAX]
 

@@ -1,54 +1,15 @@
-"""Asks auto-admin for a split and follows it, for the command line and for `trizone.Cluster`."""
+"""Turns the key that an operator names for a split into a row key. Pure."""
 
 from __future__ import annotations
 
-import asyncio
-import secrets
 from base64 import b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from trizone.client.admin_calls import AdminConnection
-from trizone.cluster.catalog.jobs import JOBS, Job
-from trizone.cluster.catalog.splits import SPLIT_JOB, SPLIT_METHOD, shown_name
-from trizone.cluster.clients.admin import raise_for_error
-from trizone.cluster.runtime.text_files import closest, suggestion
-from trizone.cluster.wire import admin_pb2
 from trizone.dynamo import keys
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
-from trizone.errors import CommandError
-from trizone.local.terminal import printable
-
-POLL_S = 0.05
-
-
-async def start_split(admin: AdminConnection, name: str, at: object = None, partition: int = 0) -> str:
-    """Order a split of TABLE or TABLE/INDEX, and return its job's id. `at` is as for `cut_at`. Raises ApiError."""
-    topology = await admin.topology()
-    tables = {shown_name(topology, record.table): record.table for record in topology.tables.values()}
-    if name not in tables:
-        raise validation(f"There is no table or global index {printable(name)}.{suggestion(closest(name, tables))}")
-    request = admin_pb2.SplitRequest(
-        cluster_id=admin.cluster_id,
-        job=f"{SPLIT_JOB}-{secrets.token_hex(6)}",
-        table=tables[name].id,
-        partition=partition,
-        cut=b"" if at is None else cut_at(tables[name], at),
-    )
-    raise_for_error(await admin.call(SPLIT_METHOD, request, admin_pb2.RecordReply))
-    return request.job
-
-
-async def follow_job(admin: AdminConnection, job_id: str, progress: Callable[[Job], None] = lambda _: None) -> Job:
-    """The job once it has ended. `progress` gets each state before that. Raises CommandError."""
-    while (job := JOBS.get((await admin.topology()).records, job_id)) is not None:
-        if not job.running:
-            return job
-        progress(job)
-        await asyncio.sleep(POLL_S)
-    raise CommandError(f"The catalog no longer has the job {job_id}.", code=1)
 
 
 def cut_at(table: Table, at: object) -> bytes:

@@ -1,0 +1,67 @@
+"""The routes by which a router runs operators' commands for a client that has only the endpoint."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from trizone.cluster.catalog.splits import SPLIT_METHOD
+from trizone.cluster.security.access import ROUTER, may_call
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.access.guard import Guard
+from trizone.router.access.sigv4 import Request
+from trizone.router.admin.commands import (
+    PATH,
+    AdminCommand,
+    AdminConnection,
+    ManageNodes,
+    ReadJob,
+    SplitPartition,
+    ThrottleTable,
+    Throttling,
+)
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.http.messages import HttpRequest
+
+RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (Throttling, ThrottleTable, SplitPartition, ReadJob, ManageNodes)
+"""None of them reads or changes users."""
+BODY_MAX: Final = 65_536
+_INSTEAD: Final = "name the cluster with --config or --data"
+
+
+def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, *, has_role: bool) -> list[AdminRoute]:
+    """One route for each command. `has_role`: a certificate limits this process to the calls of a router."""
+
+    async def serve(kind: type[AdminCommand[Any]], request: HttpRequest) -> bytes:
+        # A browser adds Origin to every PUT, even to the page's own host, and a page cannot remove it.
+        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
+            raise ApiError("AccessDeniedException", "Web pages cannot run commands")
+        if kind is ManageNodes:
+            _require_signature(guard, request)
+        if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):
+            raise validation(f"With mutual TLS a split needs the operator's certificate; {_INSTEAD}")
+        if len(request.body) > BODY_MAX:
+            raise validation(f"A command has at most {BODY_MAX} bytes")
+        try:
+            command = msgspec.json.decode(request.body, type=kind)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            raise validation(f"The command is not valid: {error}") from None
+        try:
+            return msgspec.json.encode(await connect().run(command))
+        except ApiError as error:  # as one type, which the client does not take for a refusal of its credentials
+            raise error if error.status >= 500 else validation(error.message) from None
+
+    return [AdminRoute(PATH + kind.__name__, partial(serve, kind), methods=(b"PUT",)) for kind in RELAYED]
+
+
+def _require_signature(guard: Guard | None, received: HttpRequest) -> None:
+    """The gateway's check is not enough: under auth = off and warn it lets everybody pass. Raises ApiError."""
+    if guard is None:
+        raise validation(f'With auth = "off" a router cannot recognize an admin, so it manages no nodes; {_INSTEAD}')
+    request = Request(received.method, received.target, received.headers, received.body)
+    account = guard.authenticate(request, received.address, received.secure).account
+    if account is None or not account.admin:
+        raise ApiError("AccessDeniedException", "Managing nodes needs an admin's signature")

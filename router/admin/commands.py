@@ -1,0 +1,230 @@
+"""Operators' commands to auto-admin. The client runs one itself, or sends it to a router, which runs the same code."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Annotated, Any, ClassVar, Final, Generic, Literal, TypeVar
+
+import msgspec
+from google.protobuf.message import Message
+from msgspec.structs import replace
+
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.convert import update_from_wire
+from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.splits import SPLIT_JOB, SPLIT_METHOD, shown_name
+from trizone.cluster.catalog.throttling import DEFAULT_POLICY, POLICIES, POLICY_ID, policy_of
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.admin import AdminClient, InDoubtError, NoLeaderError, Reply, raise_for_error
+from trizone.cluster.clients.records import RecordClient
+from trizone.cluster.features import SUPPORTED_LEVEL, Feature
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.dynamo.errors import unavailable, validation
+from trizone.dynamo.table import encode_table
+from trizone.dynamo.throughput_limits import Mode
+from trizone.router.admin.split_keys import cut_at
+
+PATH: Final = "/trizone/commands/"
+"""A router takes a command's JSON with PUT, at this path and the name of its class."""
+ANSWER_S: Final = 10.0
+POLL_S: Final = 0.05
+ATTEMPTS_MAX: Final = 20
+IN_DOUBT: Final = "Auto-admin's leader changed during this command. Check whether it took effect before you repeat it."
+Result = TypeVar("Result")
+
+
+class AdminConnection:
+    """Calls auto-admin's leader, and follows the catalog from `known` on. All methods raise ApiError."""
+
+    def __init__(self, admin: AdminClient, known: Topology, random: RandomSource) -> None:
+        self.cluster_id = known.cluster_id
+        self.client = admin
+        self.random = random
+        self.records = RecordClient(admin, self.cluster_id)
+        self._topology = known
+
+    async def call(self, method: str, request: Message, kind: type[Reply], consequence: str = "") -> Reply:
+        """The leader's reply. `consequence` ends the error's sentence if there is no leader."""
+        try:
+            return await self.client.call(method, request, kind, ANSWER_S, repeat_in_doubt=False)
+        except InDoubtError:
+            raise unavailable(IN_DOUBT) from None
+        except NoLeaderError:
+            raise unavailable(f"No auto-admin answers{consequence and ': '}{consequence}.") from None
+
+    async def topology(self) -> Topology:
+        """The current catalog. Only its changes are fetched."""
+        epoch, version = self._topology.at
+        request = admin_pb2.WatchRequest(
+            cluster_id=self.cluster_id, epoch=epoch, version=version, supported_level=SUPPORTED_LEVEL
+        )
+        update = await self.call("Admin/Refresh", request, common_pb2.CatalogUpdate)
+        if not update.version:
+            raise validation(f"Auto-admin is of cluster {update.cluster_id}, not of {self.cluster_id}.")
+        self._topology = self._topology.with_update(update_from_wire(update))
+        return self._topology
+
+    async def run(self, command: AdminCommand[Result]) -> Result:
+        """The command's result."""
+        return await command.run(self)
+
+
+class AdminCommand(msgspec.Struct, Generic[Result], frozen=True, forbid_unknown_fields=True):
+    """The names of subclasses and of their fields are on the wire. `result` is the type to decode an answer as."""
+
+    result: ClassVar[Any]
+
+    async def run(self, admin: AdminConnection) -> Result:
+        """Raises ApiError."""
+        raise NotImplementedError
+
+
+class Throttling(AdminCommand[tuple[str, dict[str, str]]], frozen=True):
+    """Sets the cluster's mode, if one is given. Returns the mode, and the switches of the tables that have one."""
+
+    result = tuple[str, dict[str, str]]
+    mode: Mode | None = None
+
+    async def run(self, admin: AdminConnection) -> tuple[str, dict[str, str]]:
+        """Raises ApiError."""
+        if (mode := self.mode) is not None:
+            _check_level(await admin.topology())
+            await admin.records.change(POLICIES, POLICY_ID, lambda old: replace(old or DEFAULT_POLICY, mode=mode))
+        topology = await admin.topology()
+        tables = [record.table for record in topology.tables.values()]
+        return policy_of(topology).mode, {table.name: table.throttling for table in tables if table.throttling}
+
+
+class ThrottleTable(AdminCommand[bool], frozen=True):
+    """Sets a table's switch. Returns whether the table is throttled now."""
+
+    result = bool
+    table: str
+    switch: Literal["on", "off", "default"]
+
+    async def run(self, admin: AdminConnection) -> bool:
+        """Raises ApiError."""
+        for _ in range(ATTEMPTS_MAX):
+            _check_level(topology := await admin.topology())
+            if (table := topology.table_named(self.table)) is None:
+                raise validation(f"There is no table {self.table!r}.")
+            table = replace(table, throttling="" if self.switch == "default" else self.switch)
+            request = admin_pb2.TableRequest(
+                cluster_id=admin.cluster_id,
+                name=self.table,
+                definition=encode_table(table),
+                schema_version=table.schema_version,
+                table_version=topology.tables[table.id].version,
+            )
+            reply = await admin.call("Admin/UpdateTable", request, admin_pb2.TableReply)
+            if reply.error_type != Conflict.TYPE:
+                raise_for_error(reply)
+                return policy_of(topology).applies_to(table)
+        raise unavailable(f"Table {self.table} keeps changing; try again.")
+
+
+def _check_level(topology: Topology) -> None:
+    if not topology.enabled(Feature.THROTTLING):
+        raise validation("Throttling needs the new version on every process: finish the upgrade first.")
+
+
+class SplitPartition(AdminCommand[str], frozen=True):
+    """Orders a split of TABLE or TABLE/INDEX, and returns its job's id. `at` is as for `cut_at`."""
+
+    result = str
+    table: str
+    at: Any = None
+    partition: Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)] = 0
+
+    async def run(self, admin: AdminConnection) -> str:
+        """Raises ApiError."""
+        topology = await admin.topology()
+        tables = {shown_name(topology, record.table): record.table for record in topology.tables.values()}
+        if (table := tables.get(self.table)) is None:
+            meant = suggestion(closest(self.table, tables))
+            raise validation(f"There is no table or global index {self.table}.{meant}")
+        request = admin_pb2.SplitRequest(
+            cluster_id=admin.cluster_id,
+            job=f"{SPLIT_JOB}-{admin.random.bytes(6).hex()}",
+            table=table.id,
+            partition=self.partition,
+            cut=b"" if self.at is None else cut_at(table, self.at),
+        )
+        raise_for_error(await admin.call(SPLIT_METHOD, request, admin_pb2.RecordReply))
+        return request.job
+
+
+class ReadJob(AdminCommand[Job], frozen=True):
+    """Returns a job's current state."""
+
+    result = Job
+    id: str
+
+    async def run(self, admin: AdminConnection) -> Job:
+        """Raises ApiError."""
+        if (job := JOBS.get((await admin.topology()).records, self.id)) is None:
+            raise validation(f"The catalog no longer has the job {self.id}.")
+        return job
+
+
+async def follow_job(
+    run: Callable[[ReadJob], Awaitable[Job]], job_id: str, progress: Callable[[Job], None] = lambda _: None
+) -> Job:
+    """The job once it has ended. `progress` gets each state before that."""
+    while (job := await run(ReadJob(job_id))).running:
+        progress(job)
+        await asyncio.sleep(POLL_S)
+    return job
+
+
+@dataclass(frozen=True)
+class NodeStatus:
+    """One storage node. `state` is live, draining, silent (for `silent_seconds`) or lost. `replicas` counts its
+    assigned replicas, `leaving` those moving away, and `leaders` those that serve. `disk_free` is in bytes.
+    """
+
+    name: str
+    id: int
+    zone: str
+    address: str
+    state: str
+    silent_seconds: int
+    replicas: int
+    leaving: int
+    leaders: int
+    disk_free: int | None
+
+
+class ManageNodes(AdminCommand[tuple[list[NodeStatus], str]], frozen=True):
+    """Returns all storage nodes, or `node` after a change, with what the operator should know."""
+
+    result = tuple[list[NodeStatus], str]
+    change: Literal["none", "drain", "undrain", "remove"] = "none"
+    node: str = ""
+
+    async def run(self, admin: AdminConnection) -> tuple[list[NodeStatus], str]:
+        """Raises ApiError."""
+        request = admin_pb2.NodeRequest(cluster_id=admin.cluster_id, node=self.node, change=self.change.upper())
+        reply = await admin.call("Admin/Nodes", request, admin_pb2.NodeReply, "nodes cannot be listed or changed now")
+        if reply.error_message:
+            raise validation(reply.error_message)
+        return [_status(state) for state in reply.nodes], reply.note
+
+
+def _status(state: admin_pb2.NodeState) -> NodeStatus:
+    return NodeStatus(
+        name=state.node.name,
+        id=state.node.node,
+        zone=state.node.zone,
+        address=state.node.address,
+        state=state.state,
+        silent_seconds=state.silent_seconds,
+        replicas=state.replicas,
+        leaving=state.leaving,
+        leaders=state.leaders,
+        disk_free=state.disk_free if state.disk_free or state.state in ("live", "draining") else None,
+    )

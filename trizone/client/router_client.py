@@ -1,0 +1,262 @@
+"""Calls one router: DynamoDB's API and the admin routes. It signs with the AWS credentials, if there are any."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import hmac
+import http.client
+import os
+import re
+import ssl
+import threading
+import time
+import uuid
+from collections import ChainMap, deque
+from collections.abc import Mapping
+from typing import Any, Final, TypeVar
+
+import msgspec
+import orjson
+
+from trizone.client.target import Endpoint
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
+from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
+from trizone.cluster.monitoring.hot_keys import HotKeys
+from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
+from trizone.local.terminal import printable
+from trizone.router.access import sigv4
+from trizone.router.admin.commands import PATH as COMMANDS_PATH
+from trizone.router.admin.commands import AdminCommand
+
+ANSWER_S: Final = 15.0
+API_ANSWER_S: Final = 40.0
+COMMAND_ANSWER_S: Final = 120.0
+"""A command may wait for an election, for a node to start or for a partition to split."""
+RETRIES_MAX: Final = 8
+STREAM_OPERATIONS: Final = ("ListStreams", "DescribeStream", "GetShardIterator", "GetRecords")
+_THROTTLED: Final = ("ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded")
+UNSIGNED: Final = ("MissingAuthenticationTokenException", "UnrecognizedClientException", "InvalidSignatureException")
+_Result = TypeVar("_Result")
+ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and AWS_REGION to the cluster's region."
+
+
+class RouterClient:
+    """May be used by several threads. `variables` override the environment's, and later changes of both apply.
+
+    The API's methods raise ApiError, and all others ClientError. An `interactive` client reports throttling at once,
+    and retries once, which replaces a connection that timed out.
+    """
+
+    def __init__(self, endpoint: Endpoint, variables: Mapping[str, str] = {}, *, interactive: bool = False) -> None:
+        self.endpoint = endpoint
+        self.variables = variables
+        self._interactive = interactive
+        self._idle: deque[http.client.HTTPConnection] = deque()
+        self._closed = threading.Event()
+
+    def call(self, operation: str, **request: Any) -> dict[str, Any]:
+        """The API's decoded response."""
+        return dict(orjson.loads(self.send(operation, request)))
+
+    def send(self, operation: str, request: Mapping[str, Any]) -> bytes:
+        """The body of the API's response. Outages are retried a few times, and throttling without limit."""
+        headers = {
+            "content-type": "application/x-amz-json-1.0",
+            "x-amz-target": f"DynamoDB{'Streams' if operation in STREAM_OPERATIONS else ''}_20120810.{operation}",
+            "amz-sdk-invocation-id": str(uuid.uuid4()),
+        }
+        try:
+            body, retries = orjson.dumps(request), 0
+        except orjson.JSONEncodeError as error:
+            raise validation(f"A name or value cannot be sent: {error}") from None
+        while True:
+            self.pause(0.02 * (2**retries - 1))
+            try:
+                return self._post(headers, body)
+            except ApiError as error:
+                if error.type in _THROTTLED and not self._interactive:
+                    self.pause(0.5)
+                elif error.status < 500 or (retries := retries + 1) > (1 if self._interactive else RETRIES_MAX):
+                    raise
+
+    def pause(self, seconds: float) -> None:
+        """Wait before a retry. Raises ApiError once the client is closed."""
+        if self._closed.wait(seconds):
+            raise unavailable("The client is closed")
+
+    def close(self) -> None:
+        """Close the API's idle connections, and end the retries of other threads."""
+        self._closed.set()
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop().close()
+
+    def probe(self) -> Endpoint:
+        """The endpoint, with the scheme that it answers."""
+        self._request("GET", "/", b"", ANSWER_S)
+        return self.endpoint
+
+    def run(self, command: AdminCommand[_Result]) -> _Result:
+        """Have the router run a command."""
+        try:
+            body = msgspec.json.encode(command)
+        except UnicodeEncodeError:
+            raise RefusedError("A name or key is not UTF-8.") from None
+        kind: type[_Result] = command.result
+        return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_ANSWER_S)
+
+    def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_ANSWER_S) -> list[FaultStatus]:
+        """GET or DELETE one fault or all."""
+        return self.ask(list[FaultStatus], method, FAULTS_PATH + ("" if id_ is None else f"/{id_}"), b"", timeout_s)
+
+    def add_fault(self, kind: str, **options: Any) -> int:
+        """Set a fault, and return its id. Raises FaultError for wrong options."""
+        try:
+            body = msgspec.json.encode(fault_from({"kind": kind, **options}))
+        except UnicodeEncodeError:
+            raise FaultError("The options of a fault must be valid Unicode.") from None
+        return self.ask(list[FaultStatus], "PUT", FAULTS_PATH, body, COMMAND_ANSWER_S)[0].id
+
+    def hot_keys(self, table: str) -> list[HotKeys]:
+        """Of the table and its global indexes; empty if there is no such table."""
+        is_name = re.fullmatch(r"[A-Za-z0-9_.-]{3,255}", table)
+        return self.ask(list[HotKeys], "GET", HOT_KEYS_PATH + table) if is_name else []
+
+    def ask(
+        self, kind: type[_Result], method: str, path: str, body: bytes = b"", timeout_s: float = ANSWER_S
+    ) -> _Result:
+        """An admin route's decoded answer."""
+        try:
+            return msgspec.json.decode(self._request(method, path, body, timeout_s), type=kind)
+        except msgspec.DecodeError:
+            raise self.foreign() from None
+
+    def foreign(self) -> UnreachableError:
+        """The error for an answer that cannot be decoded."""
+        return UnreachableError(f"The server at {self.endpoint} is not a Trizone router.")
+
+    def _post(self, headers: dict[str, str], body: bytes) -> bytes:
+        try:
+            connection = self._idle.pop()
+        except IndexError:
+            connection = self._connection(self.endpoint, API_ANSWER_S)
+        try:
+            return self._exchange(connection, "POST", "/", body, headers)
+        except (OSError, http.client.HTTPException) as error:
+            connection.close()
+            raise unavailable(f"{self.endpoint} does not answer: {error}") from None
+        finally:
+            self._idle.append(connection)  # a closed one connects again when it is used
+
+    def _request(self, method: str, path: str, body: bytes, timeout_s: float) -> bytes:
+        """Each has a new connection, because it is not retried."""
+        problem: Exception | None = None
+        # HTTPS comes first, so that the signature is encrypted where the router offers it.
+        for scheme in [self.endpoint.scheme] if self.endpoint.scheme else ["https", "http"]:
+            tried = self.endpoint._replace(scheme=scheme)
+            try:
+                with contextlib.closing(self._connection(tried, timeout_s)) as connection:
+                    answer = self._exchange(connection, method, path, body, {})
+            except ApiError as error:
+                raise _refusal(tried, path, error) from None
+            except ssl.SSLCertVerificationError as error:
+                raise UnreachableError(
+                    f"The certificate of {tried} is not trusted ({error.verify_message}); "
+                    "name its authority's certificate in AWS_CA_BUNDLE."
+                ) from None
+            except (OSError, ValueError, http.client.HTTPException) as error:
+                problem = error
+            else:
+                self.endpoint = tried
+                return answer
+        reason = problem.strerror or problem if isinstance(problem, OSError) else "the exchange is not valid HTTP"
+        raise UnreachableError(f"No Trizone router answers at {self.endpoint}: {reason}.")
+
+    def _exchange(
+        self, connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: dict[str, str]
+    ) -> bytes:
+        """Raises ApiError for any status but 200."""
+        environment, target = ChainMap(dict(self.variables), os.environ), headers.get("x-amz-target", "")
+        signed = signed_headers(self.endpoint.address, path, environment, method, body, target)
+        connection.request(method, path, body or None, headers | signed)
+        response = connection.getresponse()
+        status, content = response.status, response.read()
+        if status == 200:
+            return content
+        try:
+            error = orjson.loads(content)
+            kind = error["__type"].rpartition("#")[2]
+            message = error.get("message") or error.get("Message") or kind
+        except (ValueError, LookupError, TypeError, AttributeError):
+            kind, message = "HttpError", f"The server answers with HTTP status {status}"
+        raise ApiError(kind, str(message), status=status)
+
+    def _connection(self, endpoint: Endpoint, timeout_s: float) -> http.client.HTTPConnection:
+        """It opens when it is first used."""
+        if endpoint.scheme == "http":
+            return http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
+        bundle = self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE") or None
+        try:
+            trusted = ssl.create_default_context(cafile=bundle)
+        except OSError as error:
+            raise SetupError(f"{bundle}, which AWS_CA_BUNDLE names, cannot be read: {error.strerror}.") from None
+        return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=trusted)
+
+
+def client_error(error: ApiError, advice: str = "") -> ClientError:
+    """The error as a sentence, followed by any `advice` on credentials."""
+    text = printable(error.message).rstrip(". ")
+    kind = AccessError if advice else UnreachableError if error.status >= 500 else RefusedError
+    return kind(text + ("" if text.endswith("?") else ".") + advice)
+
+
+def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
+    is_command = path.startswith(COMMANDS_PATH)
+    if error.type == "ValidationException" or (is_command and error.type == "ServiceUnavailable"):
+        return client_error(error)
+    if error.status == 400 and error.type != "HttpError":
+        return AccessError(f"{endpoint} refused the request: {printable(error.message).rstrip('. ')}. {ADVICE}")
+    if is_command and error.status == 404:
+        return RefusedError(
+            f"The server at {endpoint} is too old for this command, or is not a Trizone router; "
+            "name the cluster with --config or --data."
+        )
+    return UnreachableError(f"{endpoint} answers {path} with HTTP status {error.status}; try --config or --data.")
+
+
+def _variable(environment: Mapping[str, str], name: str) -> str:
+    """A variable for a header, without the line end that a file from Windows leaves. Raises SetupError."""
+    value = environment.get(name, "").strip()
+    if wrong := [character for character in value if not " " <= character <= "~"]:
+        raise SetupError(f"The environment variable {name} cannot contain {wrong[0]!r}.")
+    return value
+
+
+def signed_headers(
+    host: str, path: str, environment: Mapping[str, str], method: str = "GET", body: bytes = b"", target: str = ""
+) -> dict[str, str]:
+    """The headers of a request with Signature Version 4."""
+    key, secret = (
+        _variable(environment, "AWS_ACCESS_KEY_ID"),
+        environment.get("AWS_SECRET_ACCESS_KEY", "").strip("\r\n"),
+    )
+    if not key or not secret:
+        return {}
+    date = sigv4.iso(time.time())
+    headers = {"host": host, "x-amz-date": date}
+    if token := _variable(environment, "AWS_SESSION_TOKEN"):
+        headers["x-amz-security-token"] = token
+    if target:
+        headers["x-amz-target"] = target
+    region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
+    scope, names = f"{date[:8]}/{region}/dynamodb/aws4_request", ";".join(headers)
+    lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
+    digest = hashlib.sha256(body).hexdigest().encode()
+    request = sigv4.canonical_request(method.encode(), path.encode(), b"", lines.encode(), names.encode(), digest)
+    text = f"{sigv4.ALGORITHM}\n{date}\n{scope}\n{hashlib.sha256(request).hexdigest()}"
+    signature = hmac.digest(sigv4.signing_key(secret.encode(), scope.split("/")), text.encode(), "sha256").hex()
+    authorization = f"{sigv4.ALGORITHM} Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}"
+    return {**headers, "authorization": authorization}
