@@ -50,7 +50,6 @@ SPLIT_REPLANS_MAX = 32  # a router with an old catalog learns one generation of 
 REQUEST_ID_LENGTH = 52  # as on DynamoDB
 FIRST_NUMBER = 1_000_000_000
 """The first request number. It keeps ids at a fixed length for a long time without padding."""
-_READING = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Describe", "List")
 
 _log = logging.getLogger(__name__)
 
@@ -105,6 +104,7 @@ class Gateway:
             for name in api.specs
         }
         self._apis = apis
+        self._by_name = {each.name: each for api in apis for each in api.operations()}
         self._context = replace(context, invoke=self.invoke)
         self._executor, self._clock = context.executor, context.clock
         self._arns = Arns(context.region, context.account_id)
@@ -153,8 +153,13 @@ class Gateway:
         except Exception:
             journey.fail_unexpectedly()
 
-    async def invoke(self, operation: Operation, body: dict[str, Any], caller: Principal | None) -> bytes:
-        """Validate, authorize and run an operation without HTTP, and return its JSON. Raises ApiError."""
+    async def invoke(self, name: str, body: dict[str, Any], caller: Principal | None) -> bytes:
+        """Validate, authorize and run an operation without HTTP, and return its JSON. Raises ApiError.
+
+        It has a deadline of its own, and no injected fault affects it.
+        """
+        assert caller is not None or self._guard is None
+        operation = self._by_name[name]
         operation.shape.validate(body)
         received = HttpRequest(b"POST", b"/", {}, b"", request_id=self._request_id())
         journey = _Invocation(self, received, self._clock.boottime(), lambda _: None)
@@ -204,6 +209,7 @@ class Gateway:
         except Exception:
             _log.exception("request failed", extra={"request_id": received.request_id})
             answer = _JSON.encode_error(internal(), received.request_id, self._arns)
+        self._executor.clients.pop(received.request_id, None)
         respond(answer)
 
     async def _serve_feed(self, request: HttpRequest) -> bytes:

@@ -55,9 +55,9 @@ def with_plans(api, plans):
     return replace(api, specs={name: OperationSpec(plan, on_table) for name, plan in plans.items()})
 
 
-def gateway_of(apis=APIS, *, observer=None, **context) -> Gateway:
+def gateway_of(apis=APIS, *, observer=None, admin_routes=(), **context) -> Gateway:
     parts = {"catalog": None, "executor": None, "clock": ManualClock(), "random": SeededRandom(1)}
-    return Gateway(apis, RequestContext(**parts | context), observer=observer)
+    return Gateway(apis, RequestContext(**parts | context), observer=observer, admin_routes=admin_routes)
 
 
 class NoNodes:

@@ -6,6 +6,7 @@ import asyncio
 import re
 import zlib
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any, cast
 
 import orjson
@@ -14,15 +15,18 @@ import pytest
 from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
+from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation
 from trizone.dynamo.table import Table
+from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Planner
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.streams import STREAMS
 from trizone.router.context import RequestContext
+from trizone.router.http.messages import HttpRequest
 from trizone.router.plan import Call, Immediate, Plan, Single, StalePlanError, Work
 
 SCAN = b'{"TableName":"abc"}'
@@ -394,3 +398,15 @@ def test_a_slow_request_is_told_of_with_where_its_time_went(caplog: pytest.LogCa
     assert (told["operation"], told["table"], told["seconds"]) == ("Scan", "abc", 2.5)
     assert (told["node_seconds"], told["elsewhere_seconds"]) == (1.5, 1.0)
     assert told["request_id"] == front.client.answers()[-1].headers["x-amzn-requestid"]
+
+
+async def test_an_admin_request_whose_client_has_gone_leaves_nothing_behind() -> None:
+    async def page(_request: HttpRequest) -> bytes:
+        return b"{}"
+
+    clients = ClientDeadlines()
+    gateway = gateway_of(executor=SimpleNamespace(clients=clients), admin_routes=[AdminRoute("/trizone/page", page)])
+    request, answer = HttpRequest(b"GET", b"/trizone/page", {}, b""), asyncio.get_running_loop().create_future()
+    gateway.handle(request, answer.set_result)
+    gateway.abandon(request)
+    assert ((await answer).body, dict(clients)) == (b"{}", {})

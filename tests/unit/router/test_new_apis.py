@@ -24,7 +24,6 @@ from trizone.dynamo.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.access.permissions import AccessRequest
 from trizone.router.api import Api, OperationSpec
-from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.registry import APIS
 from trizone.router.http.messages import HttpResponse
 from trizone.router.plan import Immediate, Work
@@ -91,7 +90,7 @@ def echo(body, _context):
 
 
 def list_tables(_body, context):
-    return Work(lambda: context.invoke(DYNAMODB.operation("ListTables"), {}, context.caller))
+    return Work(lambda: context.invoke("ListTables", {}, context.caller))
 
 
 KITES = toy("kites", Routes(), {"CreateKite": echo, "GetKite": echo}, unbuilt=["DeleteKite"])
