@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Annotated, Any, ClassVar, Final, Generic, Literal, TypeVar
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 from google.protobuf.message import Message
@@ -74,9 +74,7 @@ class AdminConnection:
 
 
 class AdminCommand(msgspec.Struct, Generic[Result], frozen=True, forbid_unknown_fields=True):
-    """The names of subclasses and of their fields are on the wire. `result` is the type to decode an answer as."""
-
-    result: ClassVar[Any]
+    """The names of subclasses and of their fields are on the wire. An answer has the type that `run` returns."""
 
     async def run(self, admin: AdminConnection) -> Result:
         """Raises ApiError."""
@@ -86,7 +84,6 @@ class AdminCommand(msgspec.Struct, Generic[Result], frozen=True, forbid_unknown_
 class Throttling(AdminCommand[tuple[str, dict[str, str]]], frozen=True):
     """Sets the cluster's mode, if one is given. Returns the mode, and the switches of the tables that have one."""
 
-    result = tuple[str, dict[str, str]]
     mode: Mode | None = None
 
     async def run(self, admin: AdminConnection) -> tuple[str, dict[str, str]]:
@@ -102,7 +99,6 @@ class Throttling(AdminCommand[tuple[str, dict[str, str]]], frozen=True):
 class ThrottleTable(AdminCommand[bool], frozen=True):
     """Sets a table's switch. Returns whether the table is throttled now."""
 
-    result = bool
     table: str
     switch: Literal["on", "off", "default"]
 
@@ -135,7 +131,6 @@ def _check_level(topology: Topology) -> None:
 class SplitPartition(AdminCommand[str], frozen=True):
     """Orders a split of TABLE or TABLE/INDEX, and returns its job's id. `at` is as for `cut_at`."""
 
-    result = str
     table: str
     at: Any = None
     partition: Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)] = 0
@@ -161,7 +156,6 @@ class SplitPartition(AdminCommand[str], frozen=True):
 class ReadJob(AdminCommand[Job], frozen=True):
     """Returns a job's current state."""
 
-    result = Job
     id: str
 
     async def run(self, admin: AdminConnection) -> Job:
@@ -202,7 +196,6 @@ class NodeStatus:
 class ManageNodes(AdminCommand[tuple[list[NodeStatus], str]], frozen=True):
     """Returns all storage nodes, or `node` after a change, with what the operator should know."""
 
-    result = tuple[list[NodeStatus], str]
     change: Literal["none", "drain", "undrain", "remove"] = "none"
     node: str = ""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import base64
 import os
 from pathlib import Path
 
@@ -16,8 +15,6 @@ from trizone.errors import CommandError
 from trizone.local.arguments import Parser, region_name
 
 TOKEN_BYTES = 32
-KEY_ID_BYTES = 10
-SECRET_BYTES = 30
 
 
 def add_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -82,11 +79,11 @@ def _make_admin(folder: Path, random: SystemRandom) -> None:
     """Create the routers' credentials file with an admin user, and the key that encrypts other users' secrets in the
     catalog. Keeps the files of an interrupted run. Raises CommandError.
     """
+    from trizone.client.users import random_credentials
     from trizone.cluster.security.secrets import SecretError, make_key_file
 
     file, key_file = folder / "admin.toml", folder / "access-keys.key"
-    access_key = "TRIZ" + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
-    secret = base64.b64encode(random.bytes(SECRET_BYTES)).decode()
+    access_key, secret = random_credentials("TRIZ", random)
     if not file.exists():
         _write(
             file,

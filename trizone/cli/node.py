@@ -5,17 +5,13 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, add_target, locate
 from trizone.local.arguments import Parser
-
-if TYPE_CHECKING:
-    from trizone.router.admin.commands import NodeStatus
 
 
 def add_node_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -27,7 +23,7 @@ def add_node_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     node = commands.add_parser("node", help="list storage nodes, empty them and forget them")
     actions: Any = node.add_subparsers(dest="action", required=True, metavar="ACTION")
     every = actions.add_parser("list", help="show all storage nodes", parents=[shared])
-    every.set_defaults(run=_list)
+    every.set_defaults(run=_manage)
     for action, text in (
         ("drain", "move all replicas away from a node, leaders first"),
         ("undrain", "let a node keep what it holds after all, and get more"),
@@ -35,7 +31,7 @@ def add_node_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     ):
         command = actions.add_parser(action, help=text, parents=[shared])
         command.add_argument("node", metavar="NODE", help="its name, or its id")
-        command.set_defaults(run=_change)
+        command.set_defaults(run=_manage)
     _add_recover(actions)
 
 
@@ -55,41 +51,27 @@ def _add_recover(actions: Any) -> None:
     recover.set_defaults(run=_recover)
 
 
-def _list(arguments: argparse.Namespace) -> int:
-    from trizone.router.admin.commands import ManageNodes
-
-    nodes, _ = connect(locate(arguments)).run(ManageNodes())
-    _show(nodes, as_json=arguments.json)
-    return 0
-
-
 def _recover(arguments: argparse.Namespace) -> int:
     from trizone.cli.node_recovery import recover
 
     return recover(arguments)
 
 
-def _change(arguments: argparse.Namespace) -> int:
+def _manage(arguments: argparse.Namespace) -> int:
+    from trizone.cli.report import show_nodes
     from trizone.router.admin.commands import ManageNodes
 
-    nodes, note = connect(locate(arguments)).run(ManageNodes(arguments.action, arguments.node))
+    command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
+    nodes, note = connect(locate(arguments)).run(command)
     if note:
         print(note, file=sys.stderr)
     if arguments.json:
-        _show(nodes, as_json=True)
+        print(json.dumps([asdict(node) for node in nodes], indent=2))
+    elif arguments.action == "list":
+        show_nodes(nodes)
     elif not nodes:
         print(f"Node {arguments.node} is removed. Stop its process; its data directory may be deleted.")
     else:
         (node,) = nodes
         print(f"Node {node.name} is {node.state}; it holds {node.replicas} replicas, {node.leaders} of them leaders.")
     return 0
-
-
-def _show(nodes: Sequence[NodeStatus], *, as_json: bool) -> None:
-    if as_json:
-        json.dump([asdict(node) for node in nodes], sys.stdout, indent=2)
-        sys.stdout.write("\n")
-        return
-    from trizone.cli.report import show_nodes
-
-    show_nodes(nodes)

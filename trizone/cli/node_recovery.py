@@ -5,14 +5,14 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from trizone.client.operator_access import settings_in
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.configuration import read_settings
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.cluster.settings import SettingsError, StorageNodeSettings
+from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.local.data_directory import DataDirectory
 from trizone.storagenode.catalog_copy import load_catalog
@@ -49,17 +49,11 @@ def recover(arguments: argparse.Namespace) -> int:
 
 
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:
-    """The node's settings, from its files or from those that `trizone up` wrote into `data`. Raises CommandError."""
-    environment: Mapping[str, str] = os.environ
-    if not files:
-        path = DataDirectory(data).config / f"{name}.toml"
-        if not path.exists():
-            raise CommandError(f"There is no node {name} of a cluster in {data}; name its settings with --config.")
-        files, environment = [str(path)], {}
-    try:
-        settings = read_settings(StorageNodeSettings, files, environment)
-    except SettingsError as error:
-        raise CommandError(str(error)) from None
+    """The node's settings, from its files or from those that `trizone up` wrote into `data`."""
+    path = DataDirectory(data).config / f"{name}.toml"
+    if not files and not path.exists():
+        raise CommandError(f"There is no node {name} of a cluster in {data}; name its settings with --config.")
+    settings = settings_in(files or [str(path)], [StorageNodeSettings], None if files else {})
     if settings.name != name:
         raise CommandError(f"The settings are of node {settings.name}, not of {name}.")
     return settings

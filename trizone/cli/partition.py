@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 import json
-import sys
 from typing import TYPE_CHECKING
 
+from trizone.cli.table_files.progress import clear_progress, replace_line, warn
 from trizone.client import connect
 from trizone.client.target import add_target, locate
 from trizone.errors import CommandError
@@ -15,8 +15,6 @@ from trizone.local.terminal import printable, progress_bar
 
 if TYPE_CHECKING:
     from trizone.cluster.catalog.jobs import Job
-
-_CLEAR_LINE = "\r\x1b[K"
 
 
 def add_partition_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -45,12 +43,22 @@ def _split(arguments: argparse.Namespace) -> int:
         SplitPartition(arguments.table, _key(arguments.at), arguments.partition),
         connect(locate(arguments)),
     )
-    job_id = client.run(command)
+    job_id, note = client.run(command), ""
     if arguments.no_wait:
         print(f"The split is the job {job_id}; trizone jobs shows its progress.")
         return 0
-    with _ProgressLine() as line:
-        job = client.follow_job(job_id, line.show)
+
+    def show(job: Job) -> None:
+        nonlocal note
+        if job.note and job.note != note:
+            note = job.note
+            warn(f"The split waits: {note}")
+        replace_line(progress_bar(job.fraction))
+
+    try:
+        job = client.follow_job(job_id, show)
+    finally:
+        clear_progress()
     detail = job.details(SplitDetail)
     if job.state != "COMPLETED":
         raise CommandError(f"Partition {detail.parent} did not split: {printable(job.note)}", code=1)
@@ -65,24 +73,3 @@ def _key(values: list[str] | None) -> object:
         return json.loads(values[0], parse_float=str, parse_int=str)
     except (ValueError, RecursionError) as error:
         raise CommandError(f'--at is not valid JSON ({error}). A key looks like {{"pk": {{"S": "a"}}}}.') from None
-
-
-class _ProgressLine:
-    """Shows a progress bar on a terminal, and each new obstacle anywhere."""
-
-    def __init__(self) -> None:
-        self._clear = _CLEAR_LINE if sys.stderr.isatty() else ""
-        self._note = ""
-
-    def __enter__(self) -> _ProgressLine:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        print(self._clear, end="", file=sys.stderr, flush=True)
-
-    def show(self, job: Job) -> None:
-        if job.note and job.note != self._note:
-            self._note = job.note
-            print(f"{self._clear}The split waits: {printable(job.note)}", file=sys.stderr)
-        if self._clear:
-            print(self._clear + progress_bar(job.fraction), end="", file=sys.stderr, flush=True)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import argparse
 import json
-import sys
 from typing import Any
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.local.arguments import Parser
+
+_MEMBERS = ("items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error")
 
 
 def add_region_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -35,38 +36,18 @@ def _status(arguments: argparse.Namespace) -> int:
 
 
 def _compare(arguments: argparse.Namespace) -> int:
-    return _show_comparisons(connect(locate(arguments)).compare(arguments.table), as_json=arguments.json)
-
-
-def _show_comparisons(found: dict[str, Any], *, as_json: bool) -> int:
-    """Print the results. Returns 0 if all regions match or were repaired."""
+    """Returns 0 if all regions match or were repaired."""
     lines, failed, rows = [], False, []
-    for region, reply in found.items():
+    for region, reply in connect(locate(arguments)).compare(arguments.table).items():
         if reply.error:
             failed = True
             lines.append(f"{region}: {reply.error}.")
             rows.append({"region": region, "error": reply.error})
         for each in reply.comparisons:
             failed = failed or bool(each.error)
-            rows.append(
-                {
-                    "region": region,
-                    "other": each.region,
-                    "items_here": each.items_here,
-                    "items_there": each.items_there,
-                    "ranges": each.ranges,
-                    "differing": each.differing,
-                    "mended_here": each.mended_here,
-                    "mended_there": each.mended_there,
-                    "error": each.error,
-                }
-            )
+            rows.append({"region": region, "other": each.region} | {name: getattr(each, name) for name in _MEMBERS})
             lines.append(_comparison_line(region, each))
-    if as_json:
-        json.dump(rows, sys.stdout, indent=2)
-        sys.stdout.write("\n")
-    else:
-        print("\n".join(lines) or "The table has no replicas.")
+    print(json.dumps(rows, indent=2) if arguments.json else "\n".join(lines) or "The table has no replicas.")
     return int(failed)
 
 

@@ -19,9 +19,8 @@ from trizone.local.arguments import Parser
 from trizone.local.terminal import command_line
 
 if TYPE_CHECKING:
-    from trizone.client.cluster_client import ClusterClient
-    from trizone.client.users import NewKey
-    from trizone.dynamo.user import AccessKey, User
+    from trizone.client.users import NewKey, UsersClient
+    from trizone.dynamo.user import User
 
 SESSION_HOURS_MAX = 36
 
@@ -54,16 +53,16 @@ def add_user_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     key = actions.add_parser("key", help="access keys")
     keys = key.add_subparsers(dest="what", required=True, metavar="ACTION")
     command(keys, "create", _key_create, "make one more access key, which is shown once", "name")
-    command(keys, "disable", _key_disable, "let it sign nothing until it is enabled", "name", "id")
-    command(keys, "enable", _key_enable, "let it sign again", "name", "id")
-    command(keys, "delete", _key_delete, "delete it", "name", "id")
+    command(keys, "disable", _change, "let it sign nothing until it is enabled", "name", "id")
+    command(keys, "enable", _change, "let it sign again", "name", "id")
+    command(keys, "delete", _change, "delete it", "name", "id")
 
     policy = actions.add_parser("policy", help="what a user may do")
     policies = policy.add_subparsers(dest="what", required=True, metavar="ACTION")
     put = command(policies, "put", _policy_put, "give a user a policy, or change it", "name", "policy")
     put.add_argument("file", metavar="FILE", help="the policy's document (JSON); - for standard input")
     command(policies, "show", _policy_show, "print a policy's document", "name", "policy")
-    command(policies, "delete", _policy_delete, "take a policy away", "name", "policy")
+    command(policies, "delete", _change, "take a policy away", "name", "policy")
 
 
 def _hours(text: str) -> float:
@@ -77,30 +76,21 @@ def _hours(text: str) -> float:
 
 
 def _create(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import create_user, new_key
-    from trizone.cluster.runtime.random_source import SystemRandom
     from trizone.dynamo.errors import ApiError
     from trizone.dynamo.user import User, check_user
 
-    now = time.time()
-    keys: tuple[AccessKey, ...] = ()
-    shown: NewKey | None = None
-    if not arguments.no_key:
-        shown, kept = new_key(_keyring(arguments), SystemRandom(), now)
-        keys = (kept,)
-    user = User(arguments.name, round(now, 3), arguments.admin, keys)
+    shown, kept = (None, None) if arguments.no_key else _users(arguments).new_key()
+    user = User(arguments.name, round(time.time(), 3), arguments.admin, (kept,) if kept else ())
     try:
         check_user(user)
     except ApiError as error:
         raise CommandError(f"{error.message}.") from None
-
-    _client(arguments).with_admin(lambda admin: create_user(admin, user))
-    _show_key(arguments, arguments.name, shown)
-    return 0
+    _users(arguments).create(user)
+    return _show_key(arguments, shown)
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    shown = [_shown(user) for user in _users(arguments).values()]
+    shown = [_shown(user) for user in _users(arguments).all().values()]
     if arguments.json:
         print(json.dumps(shown, indent=2))
         return 0
@@ -129,57 +119,37 @@ def _shown(user: User) -> dict[str, Any]:
 
 
 def _delete(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import delete_user
-
-    _client(arguments).with_admin(lambda admin: delete_user(admin, arguments.name))
+    _users(arguments).delete(arguments.name)
     return 0
 
 
 def _session(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import new_session
-    from trizone.cluster.runtime.random_source import SystemRandom
-
-    keyring = _keyring(arguments)
-    if arguments.name not in _users(arguments):
-        raise CommandError(f"There is no user {arguments.name}.", code=1)
-    seconds = max(1, int(arguments.hours * 3600))
-    _show_key(arguments, arguments.name, new_session(arguments.name, seconds, keyring, SystemRandom(), time.time()))
-    return 0
+    return _show_key(arguments, _users(arguments).new_session(arguments.name, max(1, int(arguments.hours * 3600))))
 
 
-# --- keys ---
+# --- keys and policies ---
 
 
 def _key_create(arguments: argparse.Namespace) -> int:
-    from trizone.client.users import new_key
-    from trizone.cluster.runtime.random_source import SystemRandom
     from trizone.dynamo.user import with_key
 
-    shown, kept = new_key(_keyring(arguments), SystemRandom(), time.time())
-    _change(arguments, lambda user: with_key(user, kept))
-    _show_key(arguments, arguments.name, shown)
+    shown, kept = _users(arguments).new_key()
+    _users(arguments).change(arguments.name, lambda user: with_key(user, kept))
+    return _show_key(arguments, shown)
+
+
+def _change(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.user import with_key_disabled, without_key, without_policy
+
+    def changed(user: User) -> User:
+        if arguments.action == "policy":
+            return without_policy(user, arguments.policy)
+        if arguments.what == "delete":
+            return without_key(user, arguments.id)
+        return with_key_disabled(user, arguments.id, arguments.what == "disable")
+
+    _users(arguments).change(arguments.name, changed)
     return 0
-
-
-def _key_disable(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import with_key_disabled
-
-    return _change(arguments, lambda user: with_key_disabled(user, arguments.id, True))
-
-
-def _key_enable(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import with_key_disabled
-
-    return _change(arguments, lambda user: with_key_disabled(user, arguments.id, False))
-
-
-def _key_delete(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import without_key
-
-    return _change(arguments, lambda user: without_key(user, arguments.id))
-
-
-# --- policies ---
 
 
 def _policy_put(arguments: argparse.Namespace) -> int:
@@ -187,11 +157,11 @@ def _policy_put(arguments: argparse.Namespace) -> int:
     from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)
-    code = _change(arguments, lambda user: with_policy(user, arguments.policy, document))
-    settings = _client(arguments).router_settings
+    _users(arguments).change(arguments.name, lambda user: with_policy(user, arguments.policy, document))
+    settings = connect(locate(arguments)).router_settings
     for warning in policy_warnings(document, settings.account_id, {settings.region, *settings.regions}):
         print(f"Warning: {warning}", file=sys.stderr)
-    return code
+    return 0
 
 
 def read_policy(file: str) -> str:
@@ -209,51 +179,24 @@ def read_policy(file: str) -> str:
 
 
 def _policy_show(arguments: argparse.Namespace) -> int:
-    user = _users(arguments).get(arguments.name)
+    user = _users(arguments).all().get(arguments.name)
     if user is None or arguments.policy not in user.policies:
         raise CommandError(f"The user {arguments.name} has no policy {arguments.policy}.", code=1)
     print(user.policies[arguments.policy])
     return 0
 
 
-def _policy_delete(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import without_policy
-
-    return _change(arguments, lambda user: without_policy(user, arguments.policy))
-
-
 # --- parts ---
 
 
-def _change(arguments: argparse.Namespace, change: Callable[[User], User]) -> int:
-    from trizone.client.users import change_user
-
-    _client(arguments).with_admin(lambda admin: change_user(admin, arguments.name, change))
-    return 0
+def _users(arguments: argparse.Namespace) -> UsersClient:
+    return connect(locate(arguments)).users(arguments.key_file)
 
 
-def _users(arguments: argparse.Namespace) -> dict[str, User]:
-    from trizone.client.users import all_users
-
-    return _client(arguments).with_admin(all_users)
-
-
-def _client(arguments: argparse.Namespace) -> ClusterClient:
-    return connect(locate(arguments))
-
-
-def _keyring(arguments: argparse.Namespace) -> Any:
-    from trizone.client.users import key_file_of, keyring_at
-    from trizone.cluster.runtime.random_source import SystemRandom
-
-    settings = _client(arguments).router_settings
-    return keyring_at(key_file_of(settings, arguments.key_file), SystemRandom())
-
-
-def _show_key(arguments: argparse.Namespace, user: str, key: NewKey | None) -> None:
-    """Print the key to standard output only."""
+def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> int:
+    """Print the key to standard output only. Returns the exit code."""
     if arguments.json:
-        shown = {"user": user}
+        shown = {"user": arguments.name}
         if key is not None:
             shown |= {"access_key": key.access_key, "secret": key.secret}
             shown |= {"session_token": key.token, "expires": _moment(key.expires)} if key.token else {}
@@ -264,6 +207,7 @@ def _show_key(arguments: argparse.Namespace, user: str, key: NewKey | None) -> N
             print(f"AWS_SESSION_TOKEN={key.token}\n# good until {_moment(key.expires)}")
         else:
             print("# The secret is shown this once.", file=sys.stderr)
+    return 0
 
 
 def _moment(seconds: float) -> str:

@@ -17,6 +17,7 @@ from trizone.client.operator_access import operator_transport, settings_in, type
 from trizone.client.router_client import UNSIGNED, RouterClient, client_error
 from trizone.client.status_model import Status, status_of
 from trizone.client.target import Endpoint, SettingsFiles, Target, needs_settings, parse_endpoint
+from trizone.client.users import UsersClient, key_file_of
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
@@ -168,6 +169,10 @@ class ClusterClient:
                 yield AdminConnection(client, Topology(self.settings.cluster_id), SystemRandom())
             except ApiError as error:
                 raise client_error(error) from None
+
+    def users(self, key_file: Path | None = None) -> UsersClient:
+        """The users, which no router manages. `key_file` replaces the cluster's."""
+        return UsersClient(self.with_admin, key_file_of(self.router_settings, key_file))
 
     def links(self) -> dict[str, Any]:
         """Each region's regions.StatusReply; None if its replicator does not answer."""

@@ -13,8 +13,8 @@ import threading
 import time
 import uuid
 from collections import ChainMap, deque
-from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, TypeVar, get_type_hints
 
 import msgspec
 import orjson
@@ -61,6 +61,15 @@ class RouterClient:
         """The API's decoded response."""
         return dict(orjson.loads(self.send(operation, request)))
 
+    def listed(self, operation: str, member: str, cursor: str, **request: Any) -> Iterator[Any]:
+        """The elements of `member` in all pages. `cursor` is the end of the name LastEvaluated…."""
+        while True:
+            page = self.call(operation, **request)
+            yield from page[member]
+            if not (last := page.get(f"LastEvaluated{cursor}")):
+                return
+            request[f"ExclusiveStart{cursor}"] = last
+
     def send(self, operation: str, request: Mapping[str, Any]) -> bytes:
         """The body of the API's response. Outages are retried a few times, and throttling without limit."""
         headers = {
@@ -105,7 +114,7 @@ class RouterClient:
             body = msgspec.json.encode(command)
         except UnicodeEncodeError:
             raise RefusedError("A name or key is not UTF-8.") from None
-        kind: type[_Result] = command.result
+        kind: type[_Result] = get_type_hints(command.run)["return"]
         return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_ANSWER_S)
 
     def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_ANSWER_S) -> list[FaultStatus]:

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Callable
+import time
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.clients.admin import raise_for_error
-from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
-from trizone.dynamo.errors import unavailable
 from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found
-from trizone.errors import SetupError
+from trizone.errors import RefusedError, SetupError
 from trizone.router.admin.commands import AdminConnection
 
 TRIES = 5
@@ -57,60 +58,64 @@ def keyring_at(path: Path, random: RandomSource) -> Keyring:
         raise SetupError(str(error)) from None
 
 
-async def all_users(admin: AdminConnection) -> dict[str, User]:
-    """The users by name. This and the other calls raise ApiError."""
-    return {record.user.name: record.user for record in (await admin.topology()).users.values()}
+def random_credentials(prefix: str, random: RandomSource) -> tuple[str, str]:
+    """A new access key and its secret."""
+    access_key = prefix + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
+    return access_key, base64.b64encode(random.bytes(SECRET_BYTES)).decode()
 
 
-async def create_user(admin: AdminConnection, user: User) -> None:
-    """Create a user."""
-    await _call(admin, "Admin/PutUser", admin_pb2.UserRequest(name=user.name, definition=encode_user(user)))
+@dataclass(frozen=True)
+class UsersClient:
+    """A cluster's users. Its methods block, and raise ClientError."""
 
+    with_admin: Callable[[Callable[[AdminConnection], Awaitable[Any]]], Any]
+    key_file: Path
 
-async def change_user(admin: AdminConnection, name: str, change: Callable[[User], User]) -> None:
-    """Apply `change` to the user. Retries after a concurrent update."""
-    for _ in range(TRIES):
-        known = next((each for each in (await admin.topology()).users.values() if each.user.name == name), None)
-        if known is None:
+    def all(self) -> dict[str, User]:
+        """The users by name."""
+        return {each.user.name: each.user for each in self.with_admin(AdminConnection.topology).users.values()}
+
+    def create(self, user: User) -> None:
+        """Create a user."""
+        self.with_admin(lambda admin: _call(admin, "Admin/PutUser", user.name, definition=encode_user(user)))
+
+    def change(self, name: str, change: Callable[[User], User]) -> None:
+        """Apply `change` to the user. Retries after a concurrent update."""
+
+        async def attempt(admin: AdminConnection) -> bool:
+            for known in (await admin.topology()).users.values():
+                if known.user.name == name:
+                    changed = encode_user(change(known.user))
+                    return await _call(admin, "Admin/PutUser", name, definition=changed, user_version=known.version)
             raise user_not_found(name)
-        request = admin_pb2.UserRequest(
-            name=name, definition=encode_user(change(known.user)), user_version=known.version
-        )
-        if await _call(admin, "Admin/PutUser", request):
-            return
-    raise unavailable(f"The user {name} is being changed by others; try again.")
+
+        if not any(self.with_admin(attempt) for _ in range(TRIES)):
+            raise RefusedError(f"The user {name} is being changed by others; try again.")
+
+    def delete(self, name: str) -> None:
+        """Delete the user with its keys and policies."""
+        self.with_admin(lambda admin: _call(admin, "Admin/DeleteUser", name))
+
+    def new_key(self) -> tuple[NewKey, AccessKey]:
+        """A new access key, in clear for display and encrypted for the catalog."""
+        access_key, secret = random_credentials("TRIZ", random := SystemRandom())
+        encrypted = keyring_at(self.key_file, random).encrypt(secret.encode(), access_key, random)
+        return NewKey(access_key, secret), AccessKey(access_key, encrypted, round(time.time(), 3))
+
+    def new_session(self, name: str, seconds: int) -> NewKey:
+        """Temporary credentials of a user."""
+        keyring = keyring_at(self.key_file, random := SystemRandom())
+        if name not in self.all():
+            raise RefusedError(f"There is no user {name}.")
+        (access_key, secret), expires = random_credentials("TZST", random), int(time.time()) + seconds
+        token = session_token(Session(name, secret.encode(), expires), access_key, keyring, random)
+        return NewKey(access_key, secret, token, expires)
 
 
-async def delete_user(admin: AdminConnection, name: str) -> None:
-    """Delete the user with its keys and policies."""
-    await _call(admin, "Admin/DeleteUser", admin_pb2.UserRequest(name=name))
-
-
-async def _call(admin: AdminConnection, method: str, request: admin_pb2.UserRequest) -> bool:
-    """Returns True on success, and False if the record changed concurrently."""
-    request.cluster_id = admin.cluster_id
-    try:
-        raise_for_error(await admin.call(method, request, admin_pb2.UserReply, "users cannot be changed now"))
-    except Conflict:
-        return False
-    return True
-
-
-# --- credentials ---
-
-
-def new_key(keyring: Keyring, random: RandomSource, now: float) -> tuple[NewKey, AccessKey]:
-    """A new access key, in clear for display and encrypted for the catalog."""
-    access_key = "TRIZ" + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
-    secret = base64.b64encode(random.bytes(SECRET_BYTES)).decode()
-    encrypted = keyring.encrypt(secret.encode(), access_key, random)
-    return NewKey(access_key, secret), AccessKey(access_key, encrypted, round(now, 3))
-
-
-def new_session(user: str, seconds: int, keyring: Keyring, random: RandomSource, now: float) -> NewKey:
-    """Temporary credentials of a user."""
-    access_key = "TZST" + base64.b32encode(random.bytes(KEY_ID_BYTES)).decode()
-    secret = base64.b64encode(random.bytes(SECRET_BYTES)).decode()
-    expires = int(now) + seconds
-    token = session_token(Session(user, secret.encode(), expires), access_key, keyring, random)
-    return NewKey(access_key, secret, token, expires)
+async def _call(admin: AdminConnection, method: str, name: str, **fields: Any) -> bool:
+    """Returns False if the record changed concurrently. Raises ApiError."""
+    request = admin_pb2.UserRequest(cluster_id=admin.cluster_id, name=name, **fields)
+    reply = await admin.call(method, request, admin_pb2.UserReply, "users cannot be changed now")
+    if reply.error_type != Conflict.TYPE:
+        raise_for_error(reply)
+    return not reply.error_type

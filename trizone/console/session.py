@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 import copy
 import os
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import Final
 
 from trizone.cli.table_files.schema import schema_of
 from trizone.client.cluster_client import ClusterClient
@@ -55,12 +55,12 @@ class ConsoleSession:
 
     def table_names(self) -> list[str]:
         """Raises ApiError."""
-        return self._listed("ListTables", {}, "TableNames", "TableName")
+        return list(self._client.listed("ListTables", "TableNames", "TableName"))
 
     def backups(self, table: str) -> list[Json]:
         """The backups of one table or of all, newest first. Raises ApiError."""
         request = {"BackupType": "ALL"} | ({"TableName": table} if table else {})
-        found = self._listed("ListBackups", request, "BackupSummaries", "BackupArn")
+        found = self._client.listed("ListBackups", "BackupSummaries", "BackupArn", **request)
         return sorted(found, key=lambda each: -each["BackupCreationDateTime"])
 
     def details(self, name: str) -> TableDetails:
@@ -86,12 +86,3 @@ class ConsoleSession:
         with contextlib.suppress(ApiError):
             return self._client.call(operation, **request)
         return {}
-
-    def _listed(self, operation: str, request: Mapping[str, str], member: str, cursor: str) -> list[Any]:
-        found = []
-        while True:
-            response = self._client.call(operation, **request)
-            found += response[member]
-            if not (last := response.get(f"LastEvaluated{cursor}")):
-                return found
-            request = {**request, f"ExclusiveStart{cursor}": last}

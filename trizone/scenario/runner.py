@@ -8,12 +8,12 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
-from http.client import HTTPConnection
-from typing import Any
+from contextlib import ExitStack, contextmanager, suppress
 
-import orjson
-
+from trizone.client import connect
+from trizone.client.router_client import RouterClient
+from trizone.client.target import parse_endpoint
+from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.faults import FaultError, Faults
 from trizone.in_process import Cluster
@@ -52,7 +52,8 @@ def run_scenario(scenario: Scenario, command: Sequence[str], port: int) -> Scena
             _await_open_calls(program, proxy, timeline.ended)
             exit_code, stopped = program.poll(), time.monotonic()
         audits = scenario.expect.nothing_lost or scenario.expect.nothing_applied_twice
-        tables = dict(_tables(cluster.endpoint)) if audits else {}
+        with connect(parse_endpoint(cluster.endpoint), {"AWS_ACCESS_KEY_ID": ""}).api() as router:  # unsigned
+            tables = dict(_tables(router)) if audits else {}
         requests = proxy.history()  # after the scan, so that it has every write that the scan saw
     calls = calls_of(requests)
     items = audit(calls, tables) if audits else ItemAudit()
@@ -151,29 +152,19 @@ def _running(command: Sequence[str], endpoint: str, region: str) -> Iterator[sub
                 program.wait(GRACE_S)
 
 
-def _tables(endpoint: str) -> Iterator[tuple[str, TableContent]]:
+def _tables(router: RouterClient) -> Iterator[tuple[str, TableContent]]:
     """The content of the tables in which only the program changes items."""
-
-    def call(operation: str, **request: Any) -> Any:
-        with closing(HTTPConnection(endpoint.removeprefix("http://"))) as connection:
-            connection.request("POST", "/", orjson.dumps(request), {"x-amz-target": f"DynamoDB_20120810.{operation}"})
-            response = orjson.loads(connection.getresponse().read())
-        if (error := response.get("__type", "")).endswith("ResourceNotFoundException"):
-            raise LookupError
-        if error:
-            raise CommandError(f"The items cannot be checked: {operation} failed with {error}.", code=1)
-        return response
-
-    def pages(operation: str, member: str, cursor: str, **request: Any) -> Iterator[Any]:
-        while True:
-            page = call(operation, **request)
-            yield from page[member]
-            if f"LastEvaluated{cursor}" not in page:
-                return
-            request[f"ExclusiveStart{cursor}"] = page[f"LastEvaluated{cursor}"]
-
-    for name in pages("ListTables", "TableNames", "TableName"):
-        with suppress(LookupError):  # the table is being created or deleted
-            if call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]["TimeToLiveStatus"] == "DISABLED":
-                keys = [each["AttributeName"] for each in call("DescribeTable", TableName=name)["Table"]["KeySchema"]]
-                yield name, TableContent(keys, list(pages("Scan", "Items", "Key", TableName=name, ConsistentRead=True)))
+    for name in router.listed("ListTables", "TableNames", "TableName"):
+        try:
+            if (
+                router.call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"]["TimeToLiveStatus"]
+                == "DISABLED"
+            ):
+                schema = router.call("DescribeTable", TableName=name)["Table"]["KeySchema"]
+                items = router.listed("Scan", "Items", "Key", TableName=name, ConsistentRead=True)
+                yield name, TableContent([each["AttributeName"] for each in schema], list(items))
+        except ApiError as error:
+            if error.type != "ResourceNotFoundException":  # the table is being created or deleted
+                raise CommandError(
+                    f"The items cannot be checked: reading {name} failed with {error.type}.", code=1
+                ) from None

@@ -9,12 +9,12 @@ from trizone.local.terminal import printable, progress_bar
 
 def show_progress(fraction: float, items: int) -> None:
     """Replace the progress line of a terminal."""
-    _replace_line(f"{progress_bar(min(1.0, fraction))} {items:,} items")
+    replace_line(f"{progress_bar(min(1.0, fraction))} {items:,} items")
 
 
 def clear_progress() -> None:
     """Remove it."""
-    _replace_line("")
+    replace_line("")
 
 
 def warn(text: str) -> None:
@@ -23,6 +23,7 @@ def warn(text: str) -> None:
     print(printable(text[:2_000]), file=sys.stderr)
 
 
-def _replace_line(text: str) -> None:
+def replace_line(text: str) -> None:
+    """Show the text in place of a terminal's last line."""
     if sys.stderr.isatty():
         print(f"\r\x1b[K{text}", end="", file=sys.stderr, flush=True)
