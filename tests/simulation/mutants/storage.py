@@ -108,7 +108,7 @@ def snapshot_without_its_position() -> Iterator[None]:
 
 
 @mutant({"stop, then power loss": 4.0, "isolate": 2.0, "two sides": 1.0}, clients=10)
-def clean_mark_before_the_sync() -> Iterator[None]:
+def clean_file_before_the_sync() -> Iterator[None]:
     """A node that stops says that its stores are whole before they are on the disk."""
     with patched(Replicas, "sync", lambda _: lambda _self: None):
         yield
