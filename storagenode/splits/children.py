@@ -102,6 +102,9 @@ class Children:
     def endow(self, parent: HostedReplica, seal: SealCommand, copy: LiveCopy) -> None:
         """Make the halves of a complete copy the states of the children that await one. Raises StoreError."""
         copy.check()
+        assert copy.rows.complete, "children would lack rows"
+        assert parent.partition.applied.position >= seal.position, "children would lack writes from before the seal"
+        assert not parent.partition.lineage.released_at, "the parent no longer has the children's rows"
         copy.rows.verify()
         copy.detach()
         for child in self.hosted(parent, seal):

@@ -36,6 +36,7 @@ class Release:
 
     async def shrink_store(self, parent: HostedReplica) -> None:
         """Replace the store with a copy of its named rows and change rows. Raises OSError, StoreError."""
+        assert parent.children_durable, "the only durable copy of the children's rows would be deleted"
         destination = Destination(parent.partition_id, parent.replica.replica, ALL_KEYS)
         async with self._copies.open(parent, [destination], KEPT) as copy:
             while not copy.rows.complete:

@@ -33,6 +33,10 @@ class Sealing:
         Reads wait too: once the entry is committed, the children may accept writes on other nodes.
         """
         began, replica = self._clock.boottime(), hosted.replica
+        assert hosted.owns_keys, "only a serving leader seals, and only once"
+        assert (command.position, command.epoch) == (hosted.next_position, replica.epoch), "a seal names its own entry"
+        assert command.founder(command.leader) is not None, "the children's first leader is among their founders"
+        assert command.keys.can_cut(command.split.cut), "each child gets some of the keys"
         hosted.held = []
         hosted.propose(encode_seal(command))
         while replica.role == "leader" and replica.epoch == command.epoch:

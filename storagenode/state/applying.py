@@ -85,6 +85,7 @@ class WriteBatchBuilder:
         self._tokens = TokenUpdates(store, self.batch)
         self._store = store
         self._last: Entry | None = None
+        self._was_sealed = lineage.seal is not None
         self._stamp, self._items, self._size = before.stamp, before.items, before.size
         self._indexes = before.indexes
 
@@ -260,6 +261,7 @@ class WriteBatchBuilder:
     def finish(self) -> WriteBatch:
         """The whole batch."""
         self.marks.write()
+        assert not (self._was_sealed and (self.batch.items or self.ids)), "a sealed partition takes a write"
         last = self._last
         if last is not None:
             self.batch.applied = Applied(last.position, last.epoch, self._stamp, self._items, self._size, self._indexes)

@@ -97,6 +97,7 @@ def load_lineage(store: Store) -> Lineage:
 
 def apply_seal(lineage: Lineage, command: SealCommand, store: Store, batch: WriteBatch) -> Lineage:
     """Add a SEAL entry to `batch`."""
+    assert lineage.seal is None, "a partition is sealed twice"
     named: dict[bytes, bytes | None] = {**_named_rows(store), **batch.meta}
     batch.meta.update({_AT_SEAL + name: value for name, value in named.items() if value is not None})
     batch.meta[_SEAL] = layout.checked(encode_seal(command))

@@ -251,6 +251,9 @@ class PartitionMachine:
             self._applied_schema,
             self.lineage,
         )
+        before = builder.batch.applied.position
+        assert entries[0].position == before + 1, "an entry is skipped or applied twice"
+        assert entries[-1].position == before + len(entries), "an entry is skipped or applied twice"
         for entry in entries:
             builder.add(entry)
         batch = builder.finish()

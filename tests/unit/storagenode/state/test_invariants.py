@@ -1,0 +1,70 @@
+"""Apply, seal and split stop at a broken invariant, before they change anything."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from tests.support.samples.partition import Leader, item
+from tests.support.samples.splits import seal_entry
+from trizone.cluster.key_range import ALL_KEYS, Split
+from trizone.replication.messages import Entry
+from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.release import Release
+from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.state import applying
+from trizone.storagenode.state.lineage import Founder, SealCommand
+
+SPLIT = Split(b"m" * 16, 30, 31)
+SEAL = SealCommand(SPLIT, ALL_KEYS, (Founder(5, 1, False, (32, 33)),), leader=5, position=9, epoch=2, wall_ms=0)
+
+
+@pytest.mark.parametrize("order", [(1,), (0, 2), (0, 0), (-1, 0)])
+def test_entries_are_applied_once_and_without_a_gap(order):
+    leader = Leader()
+    for number in range(3):
+        leader.put(item("a", number))
+    before = leader.partition.applied
+    with pytest.raises(AssertionError, match="skipped or applied twice"):
+        leader.partition.apply([leader.log[before.position + each] for each in order])
+    assert leader.partition.applied == before
+
+
+def test_a_sealed_partition_takes_no_write(monkeypatch):
+    leader = Leader()
+    write = leader.put(item("a", 1)).payload
+    leader.partition.apply([Entry(1, 3, seal_entry(SPLIT, ALL_KEYS, 3))])
+    monkeypatch.setattr(applying, "_AFTER_SEAL", object)
+    with pytest.raises(AssertionError, match="takes a write"):
+        leader.partition.apply([Entry(1, 4, write)])
+    with pytest.raises(AssertionError, match="sealed twice"):
+        leader.partition.apply([Entry(1, 4, seal_entry(SPLIT, ALL_KEYS, 3))])
+    assert leader.get("a", 1) is None
+
+
+@pytest.mark.parametrize(
+    ("change", "text"),
+    [
+        ({"position": 8}, "its own entry"),
+        ({"epoch": 1}, "its own entry"),
+        ({"leader": 6}, "founders"),
+        ({"split": Split(ALL_KEYS.low, 30, 31)}, "some of the keys"),
+    ],
+)
+async def test_a_wrong_seal_is_not_proposed(change, text):
+    hosted = Mock(next_position=9, replica=Mock(epoch=2))
+    with pytest.raises(AssertionError, match=text):
+        await Sealing(Mock(), Mock(), Mock()).seal(hosted, replace(SEAL, **change))
+    hosted.propose.assert_not_called()
+
+
+def test_children_get_no_incomplete_copy():
+    with pytest.raises(AssertionError, match="lack rows"):
+        Children(Mock(), Mock(), Mock()).endow(Mock(), SEAL, Mock(rows=Mock(complete=False)))
+
+
+async def test_a_parent_keeps_its_rows_until_its_children_are_durable():
+    with pytest.raises(AssertionError, match="only durable copy"):
+        await Release(Mock(), Mock(), Mock(), Mock()).shrink_store(Mock(children_durable=False))
