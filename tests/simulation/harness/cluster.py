@@ -270,10 +270,10 @@ class NodeMember(Member):
     def _died(self, *, power_lost: bool) -> None:
         node, self.node = self.node, None
         self.disk_fails = self.disk.fault is not None
-        if node is not None and hasattr(node, "scrub"):
+        if node is not None and hasattr(node, "upkeep"):
             scrub = node.upkeep.scrub
             self._cluster.totals["damage found"] += scrub.damaged_rows + scrub.wrong_sums + scrub.differences
-        if node is not None and hasattr(node, "installer"):
+        if node is not None and hasattr(node, "snapshots"):
             self._cluster.totals["elections"] += node.elections_won
             self._cluster.totals["snapshots"] += node.snapshots.copier.taken
             self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed
