@@ -112,7 +112,7 @@ class Gateway:
         self._observer = observer or Unobserved()
         self._faults = faults
         self._admin_routes = (*admin_routes, AdminRoute(request_feed.PATH, self._serve_feed, is_prefix=True))
-        self._console_url = settings.console_url if settings else ""
+        self._about = (settings.console_url, settings.cluster_id) if settings else ("", "")
         self._slow_seconds = settings.slow_request_seconds if settings else 1.0
         self._slow_log = SlowLog(_log)
         self._deadline_seconds = min(settings.retry_seconds, REQUEST_TIME_MAX) if settings else REQUEST_TIME_MAX
@@ -195,7 +195,7 @@ class Gateway:
         elif any(api.protocol.resolve(received) is not None for api in self._apis):
             return False
         else:
-            respond(plain_response(received, received.request_id, self._console_url))
+            respond(plain_response(received, received.request_id, *self._about))
         return True
 
     async def _serve_admin(self, route: AdminRoute, received: HttpRequest, respond: Respond) -> None:

@@ -161,7 +161,7 @@ class ReadJob(AdminCommand[Job], frozen=True):
     async def run(self, admin: AdminConnection) -> Job:
         """Raises ApiError."""
         if (job := JOBS.get((await admin.topology()).records, self.id)) is None:
-            raise validation(f"The catalog no longer has the job {self.id}.")
+            raise unavailable(f"The catalog no longer has the job {self.id}.")
         return job
 
 

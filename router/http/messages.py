@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
@@ -12,6 +13,7 @@ from trizone.router.http.landing_page import is_browser, landing_page
 JSON = b"application/x-amz-json-1.0"
 HTML = b"text/html; charset=utf-8"
 TEXT = b"text/plain"
+CLUSTER_HEADER = "x-trizone-cluster"
 NOT_FOUND_BODY = b"<UnknownOperationException/>\n"
 
 
@@ -69,12 +71,18 @@ Respond: TypeAlias = Callable[[HttpResponse], None]
 Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
 
 
-def plain_response(received: HttpRequest, request_id: str, console_url: str = "") -> HttpResponse:
+def cluster_tag(cluster_id: str) -> str:
+    """The value of `CLUSTER_HEADER`, by which a command recognises its cluster before it signs a request."""
+    return hashlib.sha256(cluster_id.encode()).hexdigest()[:16]
+
+
+def plain_response(received: HttpRequest, request_id: str, console_url: str = "", cluster_id: str = "") -> HttpResponse:
     """Answer a request that is for no API: the health check, an empty body for a CORS preflight, or an error."""
     if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
         if is_browser(received.headers):
             return HttpResponse(200, landing_page(received.headers, console_url), request_id, HTML)
-        return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT)
+        line = f"{CLUSTER_HEADER}: {cluster_tag(cluster_id)}\r\n".encode()
+        return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT, line)
     if received.method == b"OPTIONS" and b"origin" in received.headers:
         return HttpResponse(200, b"", request_id, TEXT)
     return HttpResponse(404, b"" if received.method == b"HEAD" else NOT_FOUND_BODY, request_id, TEXT)

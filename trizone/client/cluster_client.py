@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, closing, contextmanager
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any, TypeVar
@@ -60,7 +60,14 @@ class ClusterClient:
     @cached_property
     def settings(self) -> Settings:
         """The settings of one of the processes. An endpoint has none."""
-        return settings_in(self.target.paths, KINDS) if isinstance(self.target, SettingsFiles) else self.router_settings
+        if not isinstance(self.target, SettingsFiles):
+            return self.router_settings
+        try:
+            return settings_in(self.target.paths, KINDS)
+        except SetupError:
+            with suppress(SetupError):  # another service's variable in the environment may have decided the kind
+                return self.router_settings
+            raise
 
     @cached_property
     def router_settings(self) -> RouterSettings:
@@ -90,7 +97,8 @@ class ClusterClient:
         if not addresses:
             raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
         endpoints = [parse_endpoint(_scheme(settings) + address) for address in addresses]
-        return [RouterClient(endpoint, {**variables, **self._variables}) for endpoint in endpoints]
+        routers = [RouterClient(endpoint, {**variables, **self._variables}) for endpoint in endpoints]
+        return routers if run else _own(routers, settings.cluster_id)
 
     @property
     def router(self) -> RouterClient:
@@ -207,6 +215,20 @@ class ClusterClient:
             return settings.auto_admins, (settings.advertise or _reachable(settings.listen),)
         assert isinstance(settings, RouterSettings | ReplicatorSettings)
         return settings.auto_admins, settings.seeds
+
+
+def _own(routers: list[RouterClient], cluster_id: str) -> list[RouterClient]:
+    """An address such as 127.0.0.1:8000 leads to another cluster on another machine, or once its own has stopped."""
+    own, errors = [], []
+    for router in routers:
+        try:
+            router.check_cluster(cluster_id)
+            own.append(router)
+        except UnreachableError as error:
+            errors.append(error)
+    if not own:
+        raise errors[0]
+    return own
 
 
 def _reachable(listen: str) -> str:

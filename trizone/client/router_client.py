@@ -30,6 +30,7 @@ from trizone.local.terminal import printable
 from trizone.router.access import sigv4
 from trizone.router.admin.commands import PATH as COMMANDS_PATH
 from trizone.router.admin.commands import AdminCommand
+from trizone.router.http.messages import CLUSTER_HEADER, cluster_tag
 
 ANSWER_S: Final = 15.0
 API_ANSWER_S: Final = 40.0
@@ -54,6 +55,7 @@ class RouterClient:
         self.endpoint = endpoint
         self.variables = variables
         self._interactive = interactive
+        self._cluster_tag: str | None = None
         self._idle: deque[http.client.HTTPConnection] = deque()
         self._closed = threading.Event()
 
@@ -107,6 +109,16 @@ class RouterClient:
         """The endpoint, with the scheme that it answers."""
         self._request("GET", "/", b"", ANSWER_S)
         return self.endpoint
+
+    def check_cluster(self, cluster_id: str) -> None:
+        """Raises ClientError unless the router belongs to this cluster. It sends no credentials."""
+        unsigned = RouterClient(self.endpoint, {**self.variables, "AWS_ACCESS_KEY_ID": ""})
+        self.endpoint = unsigned.probe()
+        if unsigned._cluster_tag != cluster_tag(cluster_id):
+            raise UnreachableError(
+                f"The server at {self.endpoint} is not a router of cluster {cluster_id}, or is too old to tell; "
+                "name the cluster with --endpoint."
+            )
 
     def run(self, command: AdminCommand[_Result]) -> _Result:
         """Have the router run a command."""
@@ -165,9 +177,11 @@ class RouterClient:
         problem: Exception | None = None
         # HTTPS comes first, so that the signature is encrypted where the router offers it.
         for scheme in [self.endpoint.scheme] if self.endpoint.scheme else ["https", "http"]:
-            tried = self.endpoint._replace(scheme=scheme)
+            tried, is_connected = self.endpoint._replace(scheme=scheme), False
             try:
                 with contextlib.closing(self._connection(tried, timeout_s)) as connection:
+                    connection.connect()
+                    is_connected = True
                     answer = self._exchange(connection, method, path, body, {})
             except ApiError as error:
                 raise _refusal(tried, path, error) from None
@@ -178,6 +192,12 @@ class RouterClient:
                 ) from None
             except (OSError, ValueError, http.client.HTTPException) as error:
                 problem = error
+                if is_connected and method != "GET":
+                    raise UnreachableError(
+                        f"{tried} did not answer the command. Check whether it took effect before you repeat it."
+                    ) from None
+                if is_connected:
+                    break
             else:
                 self.endpoint = tried
                 return answer
@@ -192,7 +212,7 @@ class RouterClient:
         signed = signed_headers(self.endpoint.address, path, environment, method, body, target)
         connection.request(method, path, body or None, headers | signed)
         response = connection.getresponse()
-        status, content = response.status, response.read()
+        status, content, self._cluster_tag = response.status, response.read(), response.getheader(CLUSTER_HEADER)
         if status == 200:
             return content
         try:

@@ -209,3 +209,32 @@ def test_errors_have_types(cluster, tmp_path):
         endpoint = parse_endpoint(stopped.endpoint)
     with pytest.raises(UnreachableError, match="No Trizone router answers"):
         connect(endpoint).status()
+
+
+def test_settings_whose_address_leads_to_another_cluster_are_refused(cluster, trizone, tmp_path):
+    settings = tmp_path / "router.toml"
+    address = parse_endpoint(cluster.url).address
+    settings.write_text(f'cluster_id = "other"\nlisten = "{address}"\nauto_admins = ["{address}"]\n')
+    assert "not a router of cluster other" in trizone("fault", "add", "conflict", "--config", settings, code=1)
+    assert "conflict" not in trizone("fault", "list", "--data", cluster.data)
+
+
+def test_a_command_whose_answer_is_lost_says_so_and_is_sent_once(trizone):
+    class Silent(http.server.BaseHTTPRequestHandler):
+        def do_PUT(self):
+            received.append(self.rfile.read(int(self.headers["content-length"])))
+
+    received = []
+    with http.server.HTTPServer(("127.0.0.1", 0), Silent) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        said = trizone("partition", "split", "abc", "--endpoint", f"http://127.0.0.1:{server.server_port}", code=1)
+        server.shutdown()
+    assert ("whether it took effect" in said, len(received)) == (True, 1)
+
+
+def test_another_services_variable_does_not_change_the_kind_of_the_settings(cluster, trizone, monkeypatch, tmp_path):
+    own, shared = connect(cluster.data).router_settings, tmp_path / "cluster.toml"
+    shared.write_text(f"cluster_id = {own.cluster_id!r}\njoin_token = {own.join_token!r}\n")
+    monkeypatch.setenv("TRIZONE_AUTO_ADMINS", ",".join(own.auto_admins))
+    monkeypatch.setenv("TRIZONE_DATA", str(tmp_path))
+    assert NODE in trizone("node", "list", "--config", shared)
