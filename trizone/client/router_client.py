@@ -213,8 +213,10 @@ class RouterClient:
         connection.request(method, path, body or None, headers | signed)
         response = connection.getresponse()
         status, content, self._cluster_tag = response.status, response.read(), response.getheader(CLUSTER_HEADER)
-        if status == 200:
+        if status == 200 and (not target or content.lstrip()[:1] in (b"{", b"")):
             return content
+        if status == 200:
+            raise validation(f"The server at {self.endpoint} does not answer as DynamoDB does")
         try:
             error = orjson.loads(content)
             kind = error["__type"].rpartition("#")[2]
@@ -253,7 +255,9 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
             f"The server at {endpoint} is too old for this command, or is not a Trizone router; "
             "name the cluster with --config or --data."
         )
-    return UnreachableError(f"{endpoint} answers {path} with HTTP status {error.status}; try --config or --data.")
+    return UnreachableError(
+        f"{endpoint} answers {path} with HTTP status {error.status}; try --config or --data, if it is Trizone at all."
+    )
 
 
 def _variable(environment: Mapping[str, str], name: str) -> str:

@@ -238,3 +238,18 @@ def test_another_services_variable_does_not_change_the_kind_of_the_settings(clus
     monkeypatch.setenv("TRIZONE_AUTO_ADMINS", ",".join(own.auto_admins))
     monkeypatch.setenv("TRIZONE_DATA", str(tmp_path))
     assert NODE in trizone("node", "list", "--config", shared)
+
+
+def test_an_export_from_a_web_server_says_what_is_wrong(trizone, tmp_path):
+    class Pages(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("content-length", 0)))
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n<html>")
+
+        do_POST = do_GET  # noqa: N815
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Pages) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        said = trizone("table", "export", "abc", tmp_path / "out", "--port", server.server_port, code=1)
+        server.shutdown()
+    assert "does not answer as DynamoDB does" in said
