@@ -10,10 +10,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
 from functools import wraps
 from typing import Any, Final, TypeAlias
 from unittest.mock import patch
+
+import msgspec
 
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.shape import Shape
@@ -353,7 +354,7 @@ def apply_the_clock() -> Iterator[None]:
             original(self, entries)
             applied = self._store.applied()
             if late:
-                self._store.write(WriteBatch(replace(applied, size=applied.size + 1)))
+                self._store.write(WriteBatch(msgspec.structs.replace(applied, size=applied.size + 1)))
 
         return apply
 
