@@ -224,7 +224,7 @@ def test_a_link_parks_while_changes_are_ahead_of_the_clock(east: Any, west: Any,
         assert "ahead of the clock" in status(regions, EAST, name).last_error
         assert get(west, name, "ahead") is None
         until("its time has come", lambda: get(west, name, "ahead"))
-        assert not status(regions, EAST, name).parked
+        until("the link has the other region's reply", lambda: not status(regions, EAST, name).parked)
         west.put_item(TableName=name, Item={"pk": {"S": "ahead"}, "later": {"BOOL": True}})
         until("what follows it wins", lambda: "later" in (get(east, name, "ahead") or {}))
 
