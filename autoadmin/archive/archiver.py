@@ -18,10 +18,17 @@ from trizone.autoadmin.archive.pins import PINS
 from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.cluster.archive import names
-from trizone.cluster.archive.catalog_copy import COPY_AGAIN_S, RETIRED_CATALOGS, CatalogCopy, copy_of, latest_keys
+from trizone.cluster.archive.catalog_copy import (
+    COPY_AGAIN_S,
+    RETIRED_CATALOGS,
+    CatalogCopy,
+    copy_of,
+    latest_keys,
+    read_latest,
+)
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import names_in
-from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchiveRoot, ReadingJob, new_root_name
+from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod, ArchiveRoot, ReadingJob, new_root_name
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
@@ -46,7 +53,8 @@ class Archiver:
         self._random = random
         self._claim: FolderClaim | None = None
         self._is_claimed = False
-        self._was_copying = self._needs_parents = True  # as of the last copy of the catalog
+        self._named_parents: dict[str, ArchivedPeriod] | None = None
+        """The backups for which the archive's copy of the catalog names a parent. None until a copy was seen."""
         self._new_root = ""
         self._needs: dict[int, Needs] = {}
         self._copied_at = (0, 0)
@@ -115,16 +123,10 @@ class Archiver:
 
     async def _keep_catalog_and_pins(self, claim: FolderClaim) -> None:
         """A restore without this cluster reads the copy of the catalog, so the parents are needed until it is new."""
-        context, tables = self._context, self.tables.values() if claim.fork else ()
-        is_read = claim.fork is not None and self._is_read(claim.fork.parents)
-        is_copying = is_read or any(each.needs_pin for each in tables)
-        needs_parents = is_read or any(each.is_inheriting for each in tables)
-        self._was_copying |= is_copying
-        self._needs_parents |= needs_parents
         self._log_pins()
         try:
-            if is_copying or (self._was_copying and claim.fork and BACKUPS.all(context.control.topology.records)):
-                await claim.pins.hold(context.settings.archive_grace_period)
+            if claim.fork is not None and await self._needs_pin(claim.root, claim.fork.parents):
+                await claim.pins.hold(self._context.settings.archive_grace_period)
             else:
                 await claim.pins.release()
         except ObjectStoreError:
@@ -132,7 +134,17 @@ class Archiver:
                 await self._copy_catalog(claim)
             raise
         await self._copy_catalog(claim)
-        self._was_copying, self._needs_parents = is_copying, needs_parents
+
+    async def _needs_pin(self, root: str, parents: tuple[str, ...]) -> bool:
+        if self._is_read(parents) or any(each.needs_pin for each in self.tables.values()):
+            return True
+        if self._named_parents is None:
+            try:
+                self._named_parents = (await read_latest(self._store, root)).sources_in(parents)
+            except ObjectStoreError as error:
+                return not isinstance(error, ArchiveDamagedError)
+        backups = BACKUPS.all(self._context.control.topology.records)
+        return any(key in backups and backups[key].source != source for key, source in self._named_parents.items())
 
     def _log_pins(self) -> None:
         reports = set(self._pin_reports())
@@ -161,7 +173,7 @@ class Archiver:
         return claim, [int(name) for name in folders if name.isascii() and name.isdecimal() and len(name) < 19]
 
     async def _stop_tables(self) -> None:
-        self._is_claimed, self._was_copying, self._needs_parents = False, True, True
+        self._is_claimed, self._named_parents = False, None
         await stop(*self._tasks.values())
         self._tasks, self.tables = {}, {}
 
@@ -190,7 +202,7 @@ class Archiver:
                 document = encode_document(copy)
                 for key in latest_keys(claim.root):
                     await claim.put(key, document)
-                self._copy = copy
+                self._copy, self._named_parents = copy, copy.sources_in(claim.fork.parents if claim.fork else ())
             self._copied_at = topology.at
         if is_due and not claim.pins.holders:
             await self._expire_cluster_backups(claim)
@@ -239,7 +251,7 @@ class Archiver:
             return
         inheriting = sum(each.is_inheriting for each in self.tables.values())
         needed = f". Tables that still need the former folder: {inheriting}" if inheriting else ""
-        if self._needs_parents and not needed:
+        if not needed and (self._named_parents != {} or self._is_read(fork.parents)):
             needed = ". It may still need the former folder"
         if needed or self._context.clock.wall() - fork.time < REPORTED_S:
             yield (

@@ -108,6 +108,8 @@ class BackupKeeper:
         for key, backup in creating.items():
             if backup.source is not None and self._writer.saved.covers(backup.source.period):
                 by_time.setdefault(backup.source.period.last, {})[key] = backup
+            elif backup.expires:  # its table is gone, so no later manifest covers it
+                self._fail(key, "cannot be finished, because the archive lacks its table's last changes")
         if self._reading is not None and self._reading.contents.time not in by_time:
             await self.close()
         if self._reading is None and not (by_time and await self._begin(min(by_time), by_time[min(by_time)])):

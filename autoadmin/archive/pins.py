@@ -5,6 +5,7 @@ A pin is the empty object `pins/FORK/PARENT/UNTIL`, so it may use a disk's reser
 
 from __future__ import annotations
 
+import math
 import re
 from typing import Final
 
@@ -17,7 +18,8 @@ PINS: Final = "pins/"
 LASTS_MIN_S: Final = 60.0
 RENEWALS: Final = 24
 """How often a pin is renewed in the time that it lasts."""
-_PIN: Final = re.compile(r"[^/]+/[^/]+/[0-9]{14}")
+_UNTIL: Final = re.compile(r"[0-9]{14}")
+_PIN: Final = re.compile(rf"[^/]+/[^/]+/{_UNTIL.pattern}")
 
 
 class Pins:
@@ -27,7 +29,7 @@ class Pins:
         self._store = store
         self._clock = clock
         self._root = root
-        self._renewed_at = float("-inf")
+        self._until = ""
         self._may_exist = root.fork is not None
         self.holders: frozenset[str] = frozenset()
         """The forks that pinned this history at the last look."""
@@ -38,28 +40,31 @@ class Pins:
         self.holders = frozenset(fork for fork, root, until in pins if root == self._root.name and int(until) > now_ms)
 
     async def hold(self, seconds: float) -> None:
-        """Pin all parents for so long, unless that was done lately."""
-        now, seconds = self._clock.wall(), max(seconds, LASTS_MIN_S)
-        if abs(now - self._renewed_at) < seconds / RENEWALS:
+        """Pin all parents for at least so long. All attempts at one renewal write the same keys."""
+        seconds = max(seconds, LASTS_MIN_S)
+        period = seconds / RENEWALS
+        until = f"{int((math.ceil(self._clock.wall() / period) * period + seconds) * 1000):014d}"
+        if until == self._until:
             return
         self._may_exist = True
+        prefixes = [f"{PINS}{self._root.name}/{parent}/" for parent in self._root.lineage[1:]]
         try:
-            for parent in self._root.lineage[1:]:
-                prefix = f"{PINS}{self._root.name}/{parent}/"
-                earlier = sorted([each.key async for each in self._store.list(prefix)])
-                await self._store.put(key := f"{prefix}{int((now + seconds) * 1000):014d}", b"")
-                for other in earlier[:-1]:  # a listing can miss both a new object and the one that it replaces
-                    if other != key and _PIN.fullmatch(other.removeprefix(PINS)):
-                        await self._store.delete(other)
+            for prefix in prefixes:
+                await self._store.put(prefix + until, b"")
         except ObjectStoreError as error:
             raise StoreUnavailableError(
                 f"The cluster cannot renew its pin, so its former history may delete what it has not copied: {error}"
             ) from error
-        self._renewed_at = now
+        self._until = until
+        for prefix in prefixes:
+            others = sorted({*await names_in(self._store, prefix, _UNTIL)} - {until})
+            for other in others[:-1]:  # a listing can miss both a new object and the one that it replaces
+                await self._store.delete(prefix + other)
 
     async def release(self) -> None:
         """Delete this history's pins, also those of earlier leaders."""
+        self._until = ""
         for name in await names_in(self._store, PINS, _PIN) if self._may_exist else ():
             if name.startswith(f"{self._root.name}/"):
                 await self._store.delete(PINS + name)
-        self._may_exist, self._renewed_at = False, float("-inf")
+        self._may_exist = False

@@ -78,6 +78,18 @@ def deleted_backups(other):
     return [key for key in other.world.store.objects if key.startswith(f"clusters/{other.root.name}/backups/")]
 
 
+def refuse(store, method, part):
+    async def refusal(key):
+        if part in key:
+            raise StoreUnavailableError(f"{key}: Permission denied")
+
+    watch(store, method, refusal)
+
+
+def pins(objects):
+    return {key for key in objects if key.startswith("pins/")}
+
+
 def test_a_full_disk_frees_what_a_fork_needs_only_after_it_has_copied(monkeypatch):
     logged = []
     monkeypatch.setattr("trizone.autoadmin.archive.archiver._log.warning", lambda text, *at: logged.append(text % at))
@@ -94,7 +106,7 @@ def test_a_full_disk_frees_what_a_fork_needs_only_after_it_has_copied(monkeypatc
             disk.state = "ample"
             await other.until(lambda: not deleted_backups(other), "free the space")
             await assert_restorable(fork)
-            assert (PINNED in problems(other), [key for key in objects if key.startswith("pins/")]) == (False, [])
+            assert (PINNED in problems(other), pins(objects)) == (False, set())
 
     run(story)
 
@@ -106,7 +118,7 @@ def test_a_pin_lasts_while_its_fork_runs_and_one_grace_period_more():
             for _ in range(3):
                 await pass_time(fork, 0.6 * DAY_S)
             await assert_restorable(fork)
-            assert len([key for key in objects if key.startswith("pins/")]) == 2
+            assert len(pins(objects)) == 2
             await fork.stop()
             await pass_time(fork, 0.9 * DAY_S)
             assert deleted_backups(other)
@@ -163,7 +175,7 @@ def test_a_backup_that_is_lost_already_pins_nothing():
             del objects[max(deleted_backups(other))]
             disk.state = "ample"
             await fork.until(lambda: "cannot be restored" in problems(fork), "miss the backup")
-            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+            await fork.until(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -197,9 +209,9 @@ def test_a_fork_that_gives_up_what_it_inherits_stops_waiting_for_space():
             while fork.backups:
                 await fork.delete_backup()
             await asyncio.sleep(3)
-            assert any(key.startswith("pins/") for key in objects)
+            assert pins(objects)
             await fork.end_recovery()
-            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+            await fork.until(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -223,7 +235,7 @@ def test_a_restore_from_the_former_folder_keeps_the_pin(monkeypatch):
             assert "may still need" in problems(fork)
             copied.set()
             assert await restoring == items
-            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+            await fork.until(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -234,9 +246,6 @@ def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
         async def slowly(key):
             if key.startswith("catalogs/"):
                 await asyncio.sleep(2)
-
-        def is_pinned():
-            return any(key.startswith("pins/") for key in objects)
 
         await fork.back_up()
         await fork.stop()
@@ -251,8 +260,8 @@ def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
         watch(fork.world.store, "get", slowly)
         await fork.start()
         if sign == "pin":
-            await fork.until(is_pinned, "pin")
-            await fork.until(lambda: not is_pinned(), "remove its pin")
+            await fork.until(lambda: pins(objects), "pin")
+            await fork.until(lambda: not pins(objects), "remove its pin")
         else:
             await fork.until(lambda: "has forked" in (text := problems(fork)) and "still need" not in text, "copy")
         alone = MemoryObjectStore()
@@ -266,13 +275,9 @@ def test_a_fork_lets_go_of_its_parent_only_when_its_own_folder_is_whole(sign):
 
 @pytest.mark.slow
 def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups():
-    async def refuse(key):
-        if key.startswith("catalogs/"):
-            raise StoreUnavailableError(f"{key}: Input/output error")
-
     async def story(fork, objects):
         async with parted(fork, "tight") as (_, disk):
-            watch(fork.world.store, "put", refuse)
+            refuse(fork.world.store, "put", "catalogs/")
             disk.state = "ample"
             await fork.until(lambda: "may still need" in problems(fork), "copy")
             for _ in range(3):
@@ -282,7 +287,7 @@ def test_a_fork_that_cannot_copy_its_catalog_keeps_its_pin_while_it_has_backups(
                 assert await archived_items(fork.world.store, latest.backups[key].source) == items
             while fork.backups:
                 await fork.delete_backup()
-            await fork.until(lambda: not any(key.startswith("pins/") for key in objects), "remove its pin")
+            await fork.until(lambda: not pins(objects), "remove its pin")
 
     run(story)
 
@@ -307,7 +312,7 @@ def test_a_fork_needs_its_parent_until_an_inherited_system_backup_is_finished(mo
         await fork.start()
         await fork.until(lambda: "has forked" in problems(fork), "fork")
         await asyncio.sleep(10)
-        assert ("still need" in problems(fork), any(key.startswith("pins/") for key in objects)) == (True, True)
+        assert ("still need" in problems(fork), bool(pins(objects))) == (True, True)
         is_readable = True
         await fork.until(lambda: "still need" not in problems(fork), "finish the backup")
 
@@ -337,14 +342,72 @@ def test_a_fork_of_a_fork_restores_what_only_the_middle_history_still_has():
 
 
 def test_a_fork_that_cannot_pin_still_copies_its_catalog():
-    async def refuse(key):
-        if key.startswith("pins/"):
-            raise StoreUnavailableError(f"{key}: Permission denied")
-
     async def story(fork, _):
-        watch(fork.world.store, "put", refuse)
+        refuse(fork.world.store, "put", "pins/")
         async with parted(fork, "tight"):
             assert "cannot renew its pin" in problems(fork)
             assert (await read_latest(fork.world.store, fork.root.name)).backups.keys() == fork.backups.keys()
 
+    run(story)
+
+
+def test_pins_that_cannot_be_deleted_do_not_pile_up_and_end_after_the_copy():
+    async def story(fork, objects):
+        refuse(fork.world.store, "delete", "pins/")
+        async with parted(fork, "tight") as (other, disk):
+            for _ in range(3):
+                await pass_time(fork, 0.6 * DAY_S)
+            await asyncio.sleep(10)
+            await assert_restorable(fork)
+            assert len(pins(objects)) == 4
+            disk.state = "ample"
+            await fork.until(lambda: "still need" not in problems(fork), "copy")
+            await pass_time(fork, 1.1 * DAY_S)
+            await other.until(lambda: not deleted_backups(other), "free the space")
+            assert (len(pins(objects)), "Permission denied" in problems(fork)) == (4, True)
+
+    run(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("was_copied", [True, False])
+def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_the_last_copy_names_the_parent(was_copied):
+    async def story(fork, objects):
+        async with parted(fork, "tight") as (_, disk):
+            disk.state = "ample"
+            if was_copied:
+                await fork.until(lambda: not pins(objects), "remove its pin")
+            refuse(fork.world.store, "put", "catalogs/")
+            await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
+            await fork.fail_over()
+            await fork.until(lambda: "Permission denied" in problems(fork), "try to copy the catalog")
+            await asyncio.sleep(10)
+            assert (not pins(objects), "still need" not in problems(fork)) == (was_copied, was_copied)
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_an_inherited_system_backup_without_its_manifest_is_reported_and_pins_nothing(monkeypatch):
+    async def never(*_):
+        await asyncio.sleep(0.1)
+
+    async def story(fork, objects):
+        await fork.note_moment()
+        await fork.call("DeleteTable", TableName=TABLE)
+        await fork.stop()
+        other = ClusterCopy(fork.world, "other", fork)
+        try:
+            await other.start()
+            await asyncio.sleep(3)
+        finally:
+            await other.cluster.close()
+        for key in [key for key in objects if "/manifests/" in key or "/retired/" in key]:
+            del objects[key]
+        await fork.start()
+        await fork.until(lambda: "has forked" in problems(fork), "fork")
+        await fork.until(lambda: "cannot be finished" in problems(fork), "give up")
+        await fork.until(lambda: not pins(objects), "remove its pin")
+
+    monkeypatch.setattr(BackupKeeper, "_read", never)
     run(story)

@@ -8,7 +8,7 @@ import msgspec
 
 from trizone.cluster.archive.encoding import ArchiveDamagedError, decode_document
 from trizone.cluster.archive.names import root_prefix
-from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, Backup
+from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod, Backup
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
 from trizone.dynamo.table import Table
@@ -35,6 +35,11 @@ class CatalogCopy(msgspec.Struct, frozen=True):
     table_backups: dict[str, str] = {}
     """In a cluster backup, the id of each table's backup by the table's name."""
     region: str = ""
+
+    def sources_in(self, roots: tuple[str, ...]) -> dict[str, ArchivedPeriod]:
+        """By id, where its own backups are that are in the folders of those histories."""
+        own = ((key, backup.source) for key, backup in self.backups.items() if not backup.foreign)
+        return {key: source for key, source in own if source is not None and source.root in roots}
 
 
 def copy_of(topology: Topology, time: float, region: str = "") -> CatalogCopy:
