@@ -25,7 +25,7 @@ BOTO3_WRITERS = 2
 """So many of the writers are real SDK clients; they show that the light client does not flatter."""
 SEED = 20_261
 GAP_S_MAX = 2.0
-"""Issue's bound on unavailability. It is only held to where the machine has nothing else to do."""
+"""The bound on unavailability. It is only held to where the machine has nothing else to do."""
 GAP_S_MAX_SHARED = 10.0
 
 NODE: Target = "storage node"

@@ -20,7 +20,7 @@ from tests.chaos.harness.timeline import Marked, watched_leaders, write_timeline
 KILLS = 200
 WRITERS = 24
 P99_S_MAX = 2.0
-"""Issue's bound. It only means something on a machine that has nothing else to do."""
+"""The bound only means something on a machine that has nothing else to do."""
 SEED = 20_267
 
 

@@ -94,7 +94,7 @@ class RegionApplier:
                 return failed(str(error))
             except ApiError as error:
                 return failed(error.message)
-        return failed("The table was changed time and again")
+        return failed("The table's partitions or schema changed during every attempt")
 
     async def _apply(self, request: regions_pb2.ApplyRequest) -> regions_pb2.ApplyReply:
         table = named_table(self._catalog.topology, self._region, request.table)

@@ -56,4 +56,4 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
             await catalog.refresh()
             continue
         return catalog.topology.table_named(name)
-    raise unavailable(f"Table {name} was changed by others time and again")
+    raise unavailable(f"Table {name} was not updated, because other updates came first. Try again")

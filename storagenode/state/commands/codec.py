@@ -5,14 +5,14 @@ Layout, little endian, after one byte of format version and one byte of command:
 * WRITE: operation id (8), old size (4), key length (2), stored length (4), then key, stored item (dynamo.codec; a
   tombstone for a delete) and the reply, as the serialized `WriteReply` that a retried request is answered with.
 * SCHEMA: the table's description as JSON. It is the only way in which apply learns of a schema.
-
-* WRITES, GROUP, TRANSACT: see `writes_command`.
-* PREPARE, COMMIT, CANCEL: see `transaction_commands`.
-* PREPARES, COMMITS: see `transaction_group_commands`.
-* INDEX_WRITE, READ, TOUCH: see `index_commands`.
+* WRITES, GROUP, TRANSACT: see `writes`.
+* PREPARE, COMMIT, CANCEL: see `transactions`.
+* PREPARES, COMMITS: see `transaction_groups`.
+* INDEX_WRITE, READ, TOUCH: see `indexes`.
+* SHARDS: see `changes.stream_shards`.
 * EXPIRY: see `expiry`.
 * SEAL: see `lineage`.
-* REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regional_commands`.
+* REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regions`.
 
 A command's number never changes its meaning (docs/developing/data-format.md).
 """
