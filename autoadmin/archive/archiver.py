@@ -23,8 +23,8 @@ from trizone.cluster.archive.catalog_copy import (
     RETIRED_CATALOGS,
     CatalogCopy,
     copy_of,
+    latest_copies,
     latest_keys,
-    read_latest,
 )
 from trizone.cluster.archive.encoding import ArchiveDamagedError, encode_document
 from trizone.cluster.archive.folder import names_in
@@ -140,9 +140,10 @@ class Archiver:
             return True
         if self._named_parents is None:
             try:
-                self._named_parents = (await read_latest(self._store, root)).sources_in(parents)
+                copies = await latest_copies(self._store, root)
             except ObjectStoreError as error:
                 return not isinstance(error, ArchiveDamagedError)
+            self._named_parents = {key: at for copy in copies for key, at in copy.sources_in(parents).items()}
         backups = BACKUPS.all(self._context.control.topology.records)
         return any(key in backups and backups[key].source != source for key, source in self._named_parents.items())
 

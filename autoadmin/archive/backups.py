@@ -108,8 +108,9 @@ class BackupKeeper:
         for key, backup in creating.items():
             if backup.source is not None and self._writer.saved.covers(backup.source.period):
                 by_time.setdefault(backup.source.period.last, {})[key] = backup
-            elif backup.expires:  # its table is gone, so no later manifest covers it
-                self._fail(key, "cannot be finished, because the archive lacks its table's last changes")
+            elif backup.source is not None and backup.expires:  # its table is gone, so no later manifest covers it
+                await self._recover(key, backup, backup.source)
+                return True
         if self._reading is not None and self._reading.contents.time not in by_time:
             await self.close()
         if self._reading is None and not (by_time and await self._begin(min(by_time), by_time[min(by_time)])):
@@ -145,14 +146,30 @@ class BackupKeeper:
         saved = self._writer.saved
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
+        await self._give_up(time, backups)
+        return True
+
+    async def _recover(self, key: str, backup: Backup, source: ArchivedPeriod) -> None:
+        """Another history may have finished the backup, and then dropped the table's manifest."""
+        fork, name = self._writer.claim.fork, names.backup_name(key, source.period.last)
+        root = fork.parents[0] if fork and source.root != self._folder.root else source.root
+        try:
+            finished = await TableFolder(self._folder.store, root, source.table).backup(name)
+        except ArchiveDamagedError:
+            await self._give_up(source.period.last, {key: backup})
+            return
+        source = replace(source, root=root, backup=name)
+        await self._change({key: replace(backup, available=True, source=source, items=finished.backup.items)})
+
+    async def _give_up(self, time: int, backups: dict[str, Backup]) -> None:
+        """Move system backups to the last intact time, if there is one. Delete the others."""
         system = {key: backup for key, backup in backups.items() if backup.expires}
         if system and (intact := await self._last_intact(time)) is not None:
             await self._change({key: backup.moved_to(intact) for key, backup in system.items()})
-            return True
+            return
         for key in backups:
             self._fail(key, "cannot be finished, because objects that it needs are damaged")
         await self._change({key: None for key, backup in backups.items() if not backup.expires})
-        return True
 
     async def _last_intact(self, time: int) -> ArchivedPeriod | None:
         """The last moment before `time` that avoids the known damage, if damage rules out `time`."""

@@ -5,6 +5,7 @@ A pin is the empty object `pins/FORK/PARENT/UNTIL`, so it may use a disk's reser
 
 from __future__ import annotations
 
+import contextlib
 import math
 import re
 from typing import Final
@@ -47,16 +48,18 @@ class Pins:
         if until == self._until:
             return
         self._may_exist = True
-        prefixes = [f"{PINS}{self._root.name}/{parent}/" for parent in self._root.lineage[1:]]
         try:
-            for prefix in prefixes:
-                await self._store.put(prefix + until, b"")
+            for parent in self._root.lineage[1:]:
+                await self._renew(f"{PINS}{self._root.name}/{parent}/", until)
         except ObjectStoreError as error:
             raise StoreUnavailableError(
                 f"The cluster cannot renew its pin, so its former history may delete what it has not copied: {error}"
             ) from error
         self._until = until
-        for prefix in prefixes:
+
+    async def _renew(self, prefix: str, until: str) -> None:
+        await self._store.put(prefix + until, b"")
+        with contextlib.suppress(ObjectStoreError):  # old pins do no harm, and `release` reports a refusal
             others = sorted({*await names_in(self._store, prefix, _UNTIL)} - {until})
             for other in others[:-1]:  # a listing can miss both a new object and the one that it replaces
                 await self._store.delete(prefix + other)

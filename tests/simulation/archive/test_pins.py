@@ -7,7 +7,7 @@ import contextlib
 
 import pytest
 
-from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, run, watch
+from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.archive.catalog_copy import read_latest
@@ -370,15 +370,16 @@ def test_pins_that_cannot_be_deleted_do_not_pile_up_and_end_after_the_copy():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("was_copied", [True, False])
-def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_the_last_copy_names_the_parent(was_copied):
+@pytest.mark.parametrize(("was_copied", "part"), [(True, "catalogs/"), (False, "catalogs/"), (False, "/catalog")])
+def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_a_stored_copy_names_the_parent(was_copied, part):
     async def story(fork, objects):
         async with parted(fork, "tight") as (_, disk):
             disk.state = "ample"
             if was_copied:
                 await fork.until(lambda: not pins(objects), "remove its pin")
-            refuse(fork.world.store, "put", "catalogs/")
+            refuse(fork.world.store, "put", part)
             await fork.until(lambda: "Tables that still need" not in problems(fork), "copy")
+            await asyncio.sleep(4)
             await fork.fail_over()
             await fork.until(lambda: "Permission denied" in problems(fork), "try to copy the catalog")
             await asyncio.sleep(10)
@@ -388,26 +389,35 @@ def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_the_last_copy_na
 
 
 @pytest.mark.slow
-def test_an_inherited_system_backup_without_its_manifest_is_reported_and_pins_nothing(monkeypatch):
-    async def never(*_):
+@pytest.mark.parametrize("parent_finishes", [True, False])
+def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(monkeypatch, parent_finishes):
+    async def read_later(*arguments):
         await asyncio.sleep(0.1)
+        return is_readable and await read(*arguments)
 
     async def story(fork, objects):
+        nonlocal is_readable
         await fork.note_moment()
         await fork.call("DeleteTable", TableName=TABLE)
         await fork.stop()
-        other = ClusterCopy(fork.world, "other", fork)
+        other, is_readable = ClusterCopy(fork.world, "other", fork), parent_finishes
         try:
             await other.start()
-            await asyncio.sleep(3)
+            await asyncio.sleep(5)
         finally:
             await other.cluster.close()
         for key in [key for key in objects if "/manifests/" in key or "/retired/" in key]:
             del objects[key]
         await fork.start()
         await fork.until(lambda: "has forked" in problems(fork), "fork")
-        await fork.until(lambda: "cannot be finished" in problems(fork), "give up")
-        await fork.until(lambda: not pins(objects), "remove its pin")
+        await asyncio.sleep(10)
+        assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), not parent_finishes)
+        if parent_finishes:
+            for key in [key for key in objects if fork.root.name not in key]:
+                del objects[key]
+            (shown,) = (await fork.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
+            assert await restored(fork, [shown["BackupArn"]]) == fork.items
 
-    monkeypatch.setattr(BackupKeeper, "_read", never)
+    is_readable, read = False, BackupKeeper._read
+    monkeypatch.setattr(BackupKeeper, "_read", read_later)
     run(story)

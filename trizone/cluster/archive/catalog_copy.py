@@ -75,6 +75,11 @@ async def read_catalog(store: ObjectStore, key: str) -> CatalogCopy:
 
 async def read_latest(store: ObjectStore, root: str) -> CatalogCopy:
     """The newer of a history's intact copies. Raises as `read_catalog` does."""
+    return max(await latest_copies(store, root), key=lambda copy: copy.time)
+
+
+async def latest_copies(store: ObjectStore, root: str) -> list[CatalogCopy]:
+    """A history's intact copies. Raises as `read_catalog` does if there is none."""
     copies = []
     for key in latest_keys(root):
         try:
@@ -83,7 +88,7 @@ async def read_latest(store: ObjectStore, root: str) -> CatalogCopy:
             continue
     if not (own := [copy for copy in copies if copy.root == root]):
         raise ArchiveDamagedError(latest_keys(root)[0])
-    return max(own, key=lambda copy: copy.time)
+    return own
 
 
 async def latest_roots(store: ObjectStore) -> list[str]:
