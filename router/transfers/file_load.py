@@ -20,6 +20,7 @@ from trizone.cluster.runtime.tasks import read_ahead
 from trizone.dynamo.capacity import write_units
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
+from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, ReadOptions
 from trizone.router.jobs.bulk_writes import BulkWrite, nth_operation_id, put_of, write_all
 from trizone.router.jobs.run import JobFailedError, JobRun
@@ -107,6 +108,8 @@ class FileLoad:
 
     async def load(self) -> None:
         """Write all rows after the checkpoint, and keep the counts in the job's details."""
+        if advice := missing_library(self.options.format):  # another router may have started the job
+            raise JobFailedError("InternalServerError", advice)
         run, transfer = self.run, self.run.job.details(Transfer)
         total = sum(each.size for each in self.objects)
         counts, due = replace(transfer.counts, total=total), run.context.clock.boottime()

@@ -109,6 +109,14 @@ def test_without_the_ion_library_only_ion_imports_are_refused(client, bucket, mo
     assert ended(client, start_import(client, bucket.name, "in"))["ImportedItemCount"] == 1
 
 
+def test_an_ion_import_fails_on_a_router_that_takes_it_over_without_the_library(client, bucket, monkeypatch):
+    monkeypatch.setattr("trizone.router.transfers.starting.missing_library", lambda _: None)
+    monkeypatch.setitem(sys.modules, "amazon.ion", None)
+    (bucket / "in").write_text('{Item: {id: "1"}}')
+    failed = ended(client, start_import(client, bucket.name, "in", InputFormat="ION"))
+    assert (failed["ImportStatus"], "need amazon-ion" in failed["FailureMessage"]) == ("FAILED", True)
+
+
 def test_exports_are_idempotent_and_listed_newest_first(client):
     table = new_table(client)
     request = {"TableArn": table, "S3Bucket": "missing"}
