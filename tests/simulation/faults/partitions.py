@@ -65,6 +65,13 @@ async def mixed_up_messages(storm: Storm) -> None:
     weather.repeat_share = weather.overtake_share = 0.0
 
 
+async def repeated_messages(storm: Storm) -> None:
+    """Every message arrives twice."""
+    storm.cluster.network.weather.repeat_share = 1.0
+    await storm.last(2.0, 4.0)
+    storm.cluster.network.weather.repeat_share = 0.0
+
+
 def _between(here: set[str], there: set[str]) -> set[tuple[str, str]]:
     """Both directions of all links between two sides."""
     return {pair for one in here for other in there for pair in ((one, other), (other, one))}
@@ -77,4 +84,5 @@ KINDS: Final[dict[str, Callable[[Storm], Coroutine[Any, Any, None]]]] = {
     "deaf or mute": deaf_or_mute,
     "any links": any_links,
     "mixed up messages": mixed_up_messages,
+    "repeated messages": repeated_messages,
 }

@@ -414,7 +414,7 @@ def forget_operation_ids_at_restart() -> Iterator[None]:
         yield
 
 
-@mutant({"mixed up messages": 1.0}, clients=8, think=(0.001, 0.01))
+@mutant({"repeated messages": 1.0})
 def do_again_what_was_refused() -> Iterator[None]:
     """A leader does not remember what it answered without an entry of the log."""
     with patched(UnwrittenAnswers, "find", lambda _: lambda *_arguments: None):
