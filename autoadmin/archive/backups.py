@@ -38,7 +38,8 @@ _log = logging.getLogger(__name__)
 class _Reading:
     """A backup's items are counted up to `position`. `pages` is None after an error."""
 
-    snapshot: TableSnapshot
+    snapshot: TableSnapshot | None
+    """None if the table's manifest does not cover the backup."""
     contents: Contents
     position: bytes = ALL_KEYS.low
     items: int = 0
@@ -103,32 +104,36 @@ class BackupKeeper:
         self._sweeper.soon()
 
     async def _finish(self, creating: dict[str, Backup]) -> bool:
-        """Work on the earliest moment that the manifest covers. Returns whether there was work."""
+        """Work on the earliest moment that the manifest covers, or never will. Returns whether there was work."""
         by_time: dict[int, dict[str, Backup]] = {}
         for key, backup in creating.items():
-            if backup.source is not None and self._writer.saved.covers(backup.source.period):
+            if backup.source is not None and (backup.expires or self._writer.saved.covers(backup.source.period)):
                 by_time.setdefault(backup.source.period.last, {})[key] = backup
-            elif backup.source is not None and backup.expires:  # its table is gone, so no later manifest covers it
-                await self._recover(key, backup, backup.source)
-                return True
         if self._reading is not None and self._reading.contents.time not in by_time:
             await self.close()
         if self._reading is None and not (by_time and await self._begin(min(by_time), by_time[min(by_time)])):
             return False
         if (reading := self._reading) is not None:
+            backups = by_time[reading.contents.time]
             try:
                 if await self._copy_inherited(reading) and await self._read(reading):
-                    await self._judge(reading, by_time[reading.contents.time])
+                    await self._judge(reading, backups)
             except ArchiveDamagedError as error:
                 await self.close()
-                await self._writer.record_damage(error.name)
+                if reading.snapshot is None:
+                    await self._give_up(reading.contents.time, backups)
+                else:
+                    await self._writer.record_damage(error.name)
             except CorruptItem:
-                await self._distrust(reading, "an item fails its checksum")
+                await self._distrust(reading, backups, "an item fails its checksum")
         return True
 
     async def _begin(self, time: int, backups: dict[str, Backup]) -> bool:
         """Choose the runs, or give up. Returns False if it waits for a new snapshot, from which changes are undone."""
         saved = self._writer.saved
+        if saved.snapshot_for(time) is None:
+            await self._begin_uncovered(time, backups)
+            return True
         is_followed = bool(saved.cursors) and saved.origin <= time
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
         earlier = [] if is_followed else saved.fallbacks_for(time)
@@ -149,17 +154,21 @@ class BackupKeeper:
         await self._give_up(time, backups)
         return True
 
-    async def _recover(self, key: str, backup: Backup, source: ArchivedPeriod) -> None:
-        """Another history may have finished the backup, and then dropped the table's manifest."""
-        fork, name = self._writer.claim.fork, names.backup_name(key, source.period.last)
-        root = fork.parents[0] if fork and source.root != self._folder.root else source.root
-        try:
-            finished = await TableFolder(self._folder.store, root, source.table).backup(name)
-        except ArchiveDamagedError:
-            await self._give_up(source.period.last, {key: backup})
-            return
-        source = replace(source, root=root, backup=name)
-        await self._change({key: replace(backup, available=True, source=source, items=finished.backup.items)})
+    async def _begin_uncovered(self, time: int, backups: dict[str, Backup]) -> None:
+        """A system backup. Every history since its table's deletion may have that moment, or the finished backup."""
+        fork, table = self._writer.claim.fork, self._folder.table
+        roots = [self._folder.root, *(fork.parents if fork else ())]
+        makers = {backup.source.root for backup in backups.values() if backup.source}
+        for root in roots:
+            with contextlib.suppress(ArchiveDamagedError, NotArchivedError):
+                contents = await TableFolder(self._folder.store, root, table).contents(
+                    ArchivedPeriod.at(root, table, time)
+                )
+                self._reading = _Reading(None, contents)
+                return
+            if root in makers:
+                break
+        await self._give_up(time, backups)
 
     async def _give_up(self, time: int, backups: dict[str, Backup]) -> None:
         """Move system backups to the last intact time, if there is one. Delete the others."""
@@ -210,8 +219,8 @@ class BackupKeeper:
     async def _judge(self, reading: _Reading, backups: dict[str, Backup]) -> None:
         """A snapshot that was taken after the backup's moment is the table itself, so it needs no second witness."""
         counts = {backup.items for backup in backups.values() if backup.exact} - {reading.items}
-        if counts and reading.snapshot.first <= reading.contents.time:
-            await self._distrust(reading, f"it has {reading.items} items, and the table had {min(counts)}")
+        if counts and (reading.snapshot is None or reading.snapshot.first <= reading.contents.time):
+            await self._distrust(reading, backups, f"it has {reading.items} items, and the table had {min(counts)}")
             return
         contents = replace(reading.contents, items=reading.items)
         await self._writer.claim.renew()
@@ -222,8 +231,11 @@ class BackupKeeper:
         await self._change(finished)
         await self.close()
 
-    async def _distrust(self, reading: _Reading, reason: str) -> None:
+    async def _distrust(self, reading: _Reading, backups: dict[str, Backup], reason: str) -> None:
         await self.close()
+        if reading.snapshot is None:
+            await self._give_up(reading.contents.time, backups)
+            return
         _log.error("a backup of table %d needs a new snapshot: %s", self._folder.table, reason)
         saved = self._writer.saved
         miscounted = tuple(each.name for each in saved.lists if each.name in (*saved.miscounted, reading.snapshot.name))

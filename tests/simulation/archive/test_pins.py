@@ -11,6 +11,7 @@ from tests.simulation.archive.stories import DAY_S, context_of, folder_of, probl
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.archive.catalog_copy import read_latest
+from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
@@ -389,35 +390,43 @@ def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_a_stored_copy_na
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("parent_finishes", [True, False])
-def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(monkeypatch, parent_finishes):
+@pytest.mark.parametrize("parent_has", ["the backup", "a damaged backup", "the moment", "nothing"])
+def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(monkeypatch, parent_has):
     async def read_later(*arguments):
         await asyncio.sleep(0.1)
         return is_readable and await read(*arguments)
+
+    async def no_manifest(*_):
+        return TableManifest()
 
     async def story(fork, objects):
         nonlocal is_readable
         await fork.note_moment()
         await fork.call("DeleteTable", TableName=TABLE)
         await fork.stop()
-        other, is_readable = ClusterCopy(fork.world, "other", fork), parent_finishes
+        other, is_readable = ClusterCopy(fork.world, "other", fork), "backup" in parent_has
         try:
             await other.start()
             await asyncio.sleep(5)
         finally:
             await other.cluster.close()
-        for key in [key for key in objects if "/manifests/" in key or "/retired/" in key]:
-            del objects[key]
+        for key in list(objects):
+            if "/manifests/" in key and parent_has != "the moment":
+                del objects[key]
+            elif "/data/" in key and parent_has == "a damaged backup":
+                objects[key] = objects[key][:-1]
+        is_readable, is_intact = True, parent_has in ("the backup", "the moment")
         await fork.start()
         await fork.until(lambda: "has forked" in problems(fork), "fork")
         await asyncio.sleep(10)
-        assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), not parent_finishes)
-        if parent_finishes:
-            for key in [key for key in objects if fork.root.name not in key]:
-                del objects[key]
-            (shown,) = (await fork.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
-            assert await restored(fork, [shown["BackupArn"]]) == fork.items
+        (shown,) = (await fork.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
+        assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), not is_intact)
+        assert shown["BackupStatus"] == ("AVAILABLE" if is_intact else "CREATING")
+        for key in [key for key in objects if fork.root.name not in key]:
+            del objects[key]
+        assert not is_intact or await restored(fork, [shown["BackupArn"]]) == fork.items
 
     is_readable, read = False, BackupKeeper._read
     monkeypatch.setattr(BackupKeeper, "_read", read_later)
+    monkeypatch.setattr("trizone.autoadmin.archive.writer.inherited_manifest", no_manifest)
     run(story)
