@@ -16,8 +16,8 @@ from trizone.autoadmin.catalog.size_limit import SizeLimit
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
 from trizone.autoadmin.index_delay import IndexDelay
 from trizone.autoadmin.plans.performing import perform
-from trizone.autoadmin.plans.planner import Rules, plan_repairs, plan_tables
-from trizone.autoadmin.plans.situation import Situation
+from trizone.autoadmin.plans.planner import plan_repairs, plan_tables
+from trizone.autoadmin.plans.situation import Rules, Situation
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.topology import Topology, UpdateRefused

@@ -30,7 +30,7 @@ from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
-from trizone.autoadmin.plans.planner import Rules
+from trizone.autoadmin.plans.situation import Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.strangers import Strangers

@@ -36,13 +36,6 @@ PARTITIONS_MIN_PROVISIONED = 3
 
 _Zones = dict[str, list[NodePlace]]
 
-__all__ = ["VOTERS", "Leaders", "Rules", "partition_count", "place_table", "place_tables", "plan", "plan_repairs"]
-
-
-def plan(wanted: Topology, seen: View, now: float, rules: Rules = Rules()) -> list[Action]:  # noqa: B008 - frozen
-    """The next safe steps; empty when there is nothing to do. `now` is on the clock of `seen`."""
-    return [*plan_tables(wanted, seen), *plan_repairs(wanted, seen, now, rules)]
-
 
 def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> list[Action]:
     """Plan replica and leader moves, and the follow-up steps of moves in progress.
@@ -150,11 +143,6 @@ def partition_count(billing: str, throughput: Throughput, on_demand: int, provis
     if read <= 1 and write <= 1:
         return provisioned_min or 1
     return max(provisioned_min or PARTITIONS_MIN_PROVISIONED, ceil(read + write))
-
-
-def place_table(topology: Topology, live: Collection[int], count: int, leaders: Leaders) -> tuple[Placement, ...]:
-    """Places for a table of `count` new partitions. As `place_tables`."""
-    return place_tables(topology, live, (count,), leaders)[0]
 
 
 def place_tables(

@@ -20,6 +20,7 @@ from trizone.dynamo.keys import (
     encode_sort,
     index_partition_hash,
     index_row_key,
+    kind_and_content,
     next_key,
     partition_hash,
     prefix_end,
@@ -27,7 +28,7 @@ from trizone.dynamo.keys import (
     validate_key,
 )
 from trizone.dynamo.table import Index, KeySchema, Table
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.values import Item
 from trizone.router.plan import StalePlanError
 
 INVALID_START = "The provided starting key is invalid"
@@ -71,7 +72,7 @@ class ReadTarget(msgspec.Struct, frozen=True):
 
     def _hash(self, condition: KeyCondition) -> bytes:
         if len(condition.hash) == 1:
-            return partition_hash(*_scalar(condition.hash[0]))
+            return partition_hash(*kind_and_content(condition.hash[0]))
         return index_partition_hash(self.keys, dict(zip(self.keys.hash, condition.hash, strict=True)))
 
     def start_row(self, key: Item, *, scan: bool = False) -> bytes:
@@ -174,7 +175,7 @@ def _local_target(table: Table, name: str, body: Mapping[str, Any], compiled: Co
 
 def range_bounds(hashed: bytes, condition: RangeCondition) -> tuple[bytes, bytes]:
     """The range of a table's row keys that meets the condition, with an exclusive end."""
-    first = hashed + encode_sort(*_scalar(condition.values[0]))
+    first = hashed + encode_sort(*kind_and_content(condition.values[0]))
     match condition.operator:
         case "eq":
             return first, next_key(first)
@@ -189,17 +190,17 @@ def range_bounds(hashed: bytes, condition: RangeCondition) -> tuple[bytes, bytes
         case "begins_with":
             return first, prefix_end(first)
         case "between":
-            return first, next_key(hashed + encode_sort(*_scalar(condition.values[1])))
+            return first, next_key(hashed + encode_sort(*kind_and_content(condition.values[1])))
 
 
 def index_range_bounds(hashed: bytes, conditions: tuple[RangeCondition, ...]) -> tuple[bytes, bytes]:
     """Like `range_bounds`, for an index. The conditions follow its range attributes; all but the last are "eq"."""
     *equal, last = conditions
-    head = hashed + b"".join(encode_range(*_scalar(condition.values[0])) for condition in equal)
+    head = hashed + b"".join(encode_range(*kind_and_content(condition.values[0])) for condition in equal)
     if last.operator == "begins_with":
-        prefix = head + encode_range_prefix(*_scalar(last.values[0]))
+        prefix = head + encode_range_prefix(*kind_and_content(last.values[0]))
         return prefix, prefix_end(prefix)
-    first = head + encode_range(*_scalar(last.values[0]))
+    first = head + encode_range(*kind_and_content(last.values[0]))
     match last.operator:
         case "eq":
             return first, prefix_end(first)
@@ -212,9 +213,4 @@ def index_range_bounds(hashed: bytes, conditions: tuple[RangeCondition, ...]) ->
         case "ge":
             return first, prefix_end(head)
         case "between":
-            return first, prefix_end(head + encode_range(*_scalar(last.values[1])))
-
-
-def _scalar(value: AttributeValue) -> tuple[str, str]:
-    ((kind, content),) = value.items()
-    return kind, content
+            return first, prefix_end(head + encode_range(*kind_and_content(last.values[1])))

@@ -15,6 +15,7 @@ import orjson
 
 from tests.support.fakes.gateway import HTTP_WORDS, NoNodes, Unchangeable, gateway, gateway_of
 from tests.support.fakes.router_http import Client
+from tests.support.key_decoding import decode_ordered, decode_range
 from tests.support.operations import BUILT
 from trizone.dynamo import keys, number
 from trizone.dynamo.errors import ApiError
@@ -156,7 +157,7 @@ def key_encodings(data: bytes) -> None:
                 _check_refusal(error, "ValidationException")
                 return
             _in_order("N", a, b, Fraction(a), Fraction(b))
-            assert number.decode_ordered(number.encode_ordered(a)) == a
+            assert decode_ordered(number.encode_ordered(a)) == a
             with suppress(ApiError):
                 assert Fraction(number.add(a, b)) == Fraction(a) + Fraction(b)
 
@@ -168,9 +169,9 @@ def _in_order(kind: str, left: str, right: str, smaller: Any, larger: Any) -> No
         assert (a < b) == (smaller < larger), (kind, left, right)
         assert (a == b) == (smaller == larger), (kind, left, right)
     joined = keys.encode_range(kind, left) + keys.encode_range(kind, right)
-    value, at = keys.decode_range(joined)
+    value, at = decode_range(joined)
     assert value == keys.encode_sort(kind, left)
-    assert keys.decode_range(joined, at) == (keys.encode_sort(kind, right), len(joined))
+    assert decode_range(joined, at) == (keys.encode_sort(kind, right), len(joined))
 
 
 TARGETS: dict[str, Callable[[bytes], None]] = {

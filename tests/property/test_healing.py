@@ -10,7 +10,7 @@ from tests.property.worlds.healing import World
 from trizone.autoadmin.plans import balance, orders, situation
 from trizone.autoadmin.plans.balance import differs
 from trizone.autoadmin.plans.health import Health, health
-from trizone.autoadmin.plans.planner import Rules
+from trizone.autoadmin.plans.situation import Rules
 from trizone.autoadmin.plans.view import LeaderSeen, View
 from trizone.cluster.catalog.topology import MembershipChange, Partition, Topology
 

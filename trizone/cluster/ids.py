@@ -2,14 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NewType
-
 from trizone.cluster.runtime.random_source import RandomSource
-
-TableId = NewType("TableId", int)
-PartitionId = NewType("PartitionId", int)
-ReplicaId = NewType("ReplicaId", int)
-NodeId = NewType("NodeId", int)
 
 RANDOM_ID_MAX = (1 << 63) - 1
 """Random ids stay below 2**63, so that they fit a signed 64-bit field everywhere."""

@@ -54,10 +54,10 @@ def partition_hash(kind: str, content: str) -> bytes:
 def index_partition_hash(schema: KeySchema, item: Item) -> bytes:
     """16 bytes of hash of all partition key attributes of an index; of one, the same as `partition_hash`."""
     if len(schema.hash) == 1:
-        return partition_hash(*_scalar(item[schema.hash[0]]))
+        return partition_hash(*kind_and_content(item[schema.hash[0]]))
     digest = _HASH_START.copy()
     for name in schema.hash:
-        kind, content = _scalar(item[name])
+        kind, content = kind_and_content(item[name])
         value = _ordered(kind, content)
         digest.update(kind.encode() + len(value).to_bytes(4, "big") + value)
     return digest.digest()
@@ -153,17 +153,6 @@ def encode_range_prefix(kind: str, content: str) -> bytes:
     value = _ordered(kind, content)
     whole = len(value) // _GROUP * _GROUP
     return b"".join(value[at : at + _GROUP] + b"\xff" for at in range(0, whole, _GROUP)) + value[whole:]
-
-
-def decode_range(data: bytes, at: int = 0) -> tuple[bytes, int]:
-    """The bytes that `encode_range` delimited at `at`, and where the next value begins."""
-    value = bytearray()
-    while True:
-        counted = data[at + _GROUP]
-        value += data[at : at + min(counted, _GROUP)]
-        at += _GROUP + 1
-        if counted != _GROUP_FULL:
-            return bytes(value), at
 
 
 def next_key(key: bytes) -> bytes:
@@ -324,7 +313,7 @@ _SIZES = {"S": text_size, "N": number.size, "B": binary_size}
 
 def _size(item: Item, names: Sequence[str]) -> int:
     """Bytes of all these key attributes together."""
-    return sum(_SIZES[kind](content) for kind, content in (_scalar(item[name]) for name in names))
+    return sum(_SIZES[kind](content) for kind, content in (kind_and_content(item[name]) for name in names))
 
 
 def _ordered(kind: str, content: str) -> bytes:
@@ -335,7 +324,8 @@ def _ordered(kind: str, content: str) -> bytes:
     return a2b_base64(content)
 
 
-def _scalar(value: AttributeValue) -> tuple[str, str]:
+def kind_and_content(value: AttributeValue) -> tuple[str, str]:
+    """A scalar value as the encoders take it."""
     ((kind, content),) = value.items()
     return kind, content
 

@@ -147,16 +147,6 @@ def encode_ordered(text: str) -> bytes:
     return bytes((_POSITIVE, _EXPONENT_BIAS + exponent)) + bytes.fromhex(digits)
 
 
-def decode_ordered(data: bytes) -> str:
-    """The normalised number that `encode_ordered` was given."""
-    if data == _ZERO:
-        return "0"
-    if data[0] == _POSITIVE:
-        return _plain(_Parts(False, data[2:].hex().rstrip("0"), data[1] - _EXPONENT_BIAS))
-    digits = data[2:-1].hex().translate(_COMPLEMENT)
-    return _plain(_Parts(True, digits.rstrip("0"), _EXPONENT_HIGH - data[1]))
-
-
 def _parse(text: str) -> _Parts:
     match = _GRAMMAR.fullmatch(text)
     if match is None:

@@ -201,10 +201,6 @@ class FollowerBeats:
             return self.heard_at
         return self._left.get(partition, NEVER)
 
-    def promised_until(self, partition: int) -> float:
-        """When the lease that was last answered for `partition` ends, on this node's clock."""
-        return self.answered_at(partition) + self._timing.lease
-
     def overdue(self, now: float) -> list[int]:
         """Partitions whose replica should campaign now: the leader's node is silent or never enrolled them.
 

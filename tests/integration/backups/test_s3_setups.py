@@ -14,11 +14,11 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from tests.integration.backups.transfers import ended, lines, new_table, start_import
+from tests.support.simulated.machine import SeededRandom
 from trizone import Cluster
 from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import Settings
 from trizone.formats.manifests import FILES, Export, data_files
 from trizone.router.jobs.table_scan import RecordPage

@@ -12,11 +12,11 @@ import uuid
 import pytest
 
 from tests.integration.backups.transfers import EVERY_TYPE, items, lines, new_table
+from tests.support.simulated.machine import SeededRandom
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.formats.export_lines import ItemChange
 from trizone.formats.manifests import Export
 from trizone.router.jobs.table_scan import RecordPage

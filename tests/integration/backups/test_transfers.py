@@ -16,8 +16,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.backups.transfers import KEYS, ended, items, lines, new_table, start_import
+from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.keys import partition_hash
 from trizone.router.transfers.error_logs import ErrorLog, ImportLog, prune_import_logs

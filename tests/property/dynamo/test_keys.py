@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.property.dynamo.keys import CONTENTS, order
+from tests.support.key_decoding import decode_ordered, decode_range
 from tests.support.samples.value_strategies import names
 from trizone.dynamo import keys, number
 from trizone.dynamo.table import KeySchema, ScalarType
@@ -61,7 +62,7 @@ def test_range_values_decode_one_by_one(case: tuple[list[ScalarType], tuple[str,
     data = b"".join(map(keys.encode_range, kinds, contents))
     at = 0
     for kind, content in zip(kinds, contents, strict=True):
-        value, at = keys.decode_range(data, at)
+        value, at = decode_range(data, at)
         assert value == keys.encode_sort(kind, content)
     assert at == len(data)
 
@@ -96,4 +97,4 @@ def test_row_keys_of_one_partition_share_their_hash(name: str, partition: str, s
     types: dict[str, ScalarType] = {name: "S", name + "2": "N"}
     key = keys.row_key(schema, types, {name: {"S": partition}, name + "2": {"N": sort}})
     assert key.startswith(keys.partition_hash("S", partition))
-    assert number.decode_ordered(key[keys.HASH_SIZE :]) == sort
+    assert decode_ordered(key[keys.HASH_SIZE :]) == sort

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.key_decoding import decode_ordered
 from tests.support.samples.value_strategies import numbers, written_numbers
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError
@@ -91,7 +92,7 @@ def test_order_of_encodings_is_order_of_numbers(texts: list[str]) -> None:
 @given(numbers)
 def test_encodings_decode_to_the_same_text(text: str) -> None:
     encoded = number.encode_ordered(text)
-    assert number.decode_ordered(encoded) == text
+    assert decode_ordered(encoded) == text
     assert len(encoded) <= number.ENCODED_SIZE_MAX
 
 
@@ -106,7 +107,7 @@ def test_order_over_the_whole_range_of_exponents() -> None:
     rising = [f"-{text}" for text in reversed(positive)] + ["0"] + positive
     encoded = [number.encode_ordered(text) for text in rising]
     assert all(low < high for low, high in itertools.pairwise(encoded))
-    assert [number.decode_ordered(data) for data in encoded] == rising
+    assert [decode_ordered(data) for data in encoded] == rising
 
 
 @given(numbers)

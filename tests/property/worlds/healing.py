@@ -7,12 +7,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from tests.support.samples.autoadmin import create, nodes, sample_catalog, sample_table
+from tests.support.samples.autoadmin import create, nodes, plan, sample_catalog, sample_table
 from trizone.autoadmin.catalog.actions import Action, AddReplica, ChangePartitions, ReleaseReplicas
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, with_active_tables, with_node
 from trizone.autoadmin.catalog.membership import with_draining
 from trizone.autoadmin.plans.performing import perform
-from trizone.autoadmin.plans.planner import Leaders, Rules, plan
+from trizone.autoadmin.plans.situation import Leaders, Rules
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partition, PartitionState, Topology
 from trizone.cluster.wire import common_pb2, node_pb2

@@ -15,7 +15,8 @@ from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import started
-from tests.support.simulated.machine import SimulatedClock
+from tests.support.simulated.machine import SeededRandom, SimulatedClock
+from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.archive.claim import FolderClaim
 from trizone.autoadmin.archive.writer import TableWriter
@@ -26,9 +27,7 @@ from trizone.cluster.archive.records import OWN, ROOTS, ArchiveRoot
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.storagenode.storage import layout
 
 TABLE = "orders"

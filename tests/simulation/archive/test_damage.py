@@ -11,6 +11,7 @@ import pytest
 from tests.simulation.archive.stories import DAY_S, problems, restored, run
 from tests.simulation.scenarios.backups import small_sizes
 from tests.simulation.scenarios.histories import TABLE, archived_items
+from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cli.cluster_backups.sources import TablePast, backups_of
@@ -19,7 +20,6 @@ from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.router.backups import restore_job
 

@@ -9,11 +9,11 @@ import pytest
 
 from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
+from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import BACKUPS
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
 from trizone.router.backups import restore_job
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
+from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
 from trizone.autoadmin.archive.forks import inherited_manifest
@@ -23,7 +24,6 @@ from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.manifest import TableManifest, TableSnapshot
 from trizone.cluster.archive.records import BACKUPS, Fork
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.store import StoreFullError
 from trizone.dynamo.errors import ApiError
 from trizone.router.backups.other_regions import OtherRegion

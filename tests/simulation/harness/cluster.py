@@ -23,13 +23,13 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.stores import WatchedStores, spoil
 from tests.simulation.harness.trace import Trace
 from tests.support.simulated.disk import SimulatedDisk
-from tests.support.simulated.machine import CutShort, SimulatedClock, SimulatedExecutor
+from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor
+from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process
+from tests.support.simulated.stores import MemoryStores
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.service import AutoAdmin
-from trizone.cluster.objects.memory import MemoryObjectStorage
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.dynamo.errors import ApiError
 from trizone.router.http.messages import HttpRequest, HttpResponse
@@ -37,7 +37,6 @@ from trizone.router.service import Router
 from trizone.storagenode.log.errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.store import StoreError, Stores
 
 CLUSTER_ID = "simulated"

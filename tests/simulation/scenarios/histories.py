@@ -24,6 +24,7 @@ from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import Failed, started
 from tests.support.simulated.machine import SimulatedClock
+from tests.support.simulated.objects import MemoryObjectStorage, MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cli.cluster_backups.sources import TablePast, backups_of
 from trizone.cli.cluster_backups.verify import ArchiveCheck
@@ -34,7 +35,6 @@ from trizone.cluster.archive.names import OBJECT
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.objects.memory import MemoryObjectStorage, MemoryObjectStore
 from trizone.cluster.objects.store import ObjectStoreError
 
 TABLE = "ledger"

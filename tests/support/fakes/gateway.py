@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from tests.support.fakes.router import ManualClock
 from tests.support.fakes.router_plans import PlanCatalog
-from trizone.cluster.runtime.random_source import SeededRandom
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.access.permissions import on_table

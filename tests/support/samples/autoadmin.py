@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from trizone.autoadmin.catalog.actions import Action
 from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change, with_new_table, with_node
-from trizone.autoadmin.plans.planner import Leaders, place_tables
+from trizone.autoadmin.plans.planner import place_tables, plan_repairs, plan_tables
+from trizone.autoadmin.plans.situation import Leaders, Rules
+from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.wire import common_pb2, node_pb2
 from trizone.dynamo.table import KeySchema, Table
@@ -58,3 +61,8 @@ def report(node: int, serving: Sequence[int] = (), dropped: Sequence[int] = ()) 
         replicas=[node_pb2.ReplicaReport(replica=replica, role="leader", serving=True) for replica in serving],
         dropped_replicas=dropped,
     )
+
+
+def plan(wanted: Topology, seen: View, now: float, rules: Rules = Rules()) -> list[Action]:  # noqa: B008 - frozen
+    """The next safe steps; empty when there is nothing to do. `now` is on the clock of `seen`."""
+    return [*plan_tables(wanted, seen), *plan_repairs(wanted, seen, now, rules)]

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from tests.support.samples.autoadmin import create, sample_catalog, sample_table
+from tests.support.samples.autoadmin import create, plan, sample_catalog, sample_table
 from trizone.autoadmin.catalog.actions import ChangePartitions, PreferLeader, Step
 from trizone.autoadmin.catalog.changes import with_active_tables
 from trizone.autoadmin.catalog.membership import with_draining, with_steps
-from trizone.autoadmin.plans.planner import Leaders, Rules, plan
+from trizone.autoadmin.plans.situation import Leaders, Rules
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.topology import NodePlace, Partition
 from trizone.cluster.wire import common_pb2, node_pb2

@@ -1,4 +1,4 @@
-"""The other seams of a simulated machine: clocks, threads, power."""
+"""The other seams of a simulated machine: clocks, threads, randomness, power."""
 
 from __future__ import annotations
 
@@ -73,3 +73,18 @@ class SimulatedExecutor:
 
     def close(self) -> None:
         """Nothing runs on."""
+
+
+class SeededRandom:
+    """The same numbers for the same seed, for tests and the simulator."""
+
+    def __init__(self, seed: int) -> None:
+        self._random = Random(seed)
+
+    def below(self, bound: int) -> int:
+        """A whole number from 0 to `bound` - 1."""
+        return self._random.randrange(bound)
+
+    def bytes(self, count: int) -> bytes:
+        """`count` random bytes."""
+        return self._random.randbytes(count)

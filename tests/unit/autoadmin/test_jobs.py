@@ -10,7 +10,7 @@ from tests.support.samples.autoadmin import CLUSTER, nodes, sample_table
 from trizone.autoadmin import jobs
 from trizone.autoadmin.catalog import changes
 from trizone.autoadmin.catalog.record_changes import with_records
-from trizone.autoadmin.plans.planner import place_table
+from trizone.autoadmin.plans.planner import place_tables
 from trizone.autoadmin.plans.view import View
 from trizone.cli import job_report
 from trizone.cluster.catalog.jobs import JOBS, Job, PartProgress
@@ -25,7 +25,7 @@ def backfilling(level=Feature.CATALOG_RECORDS):
     catalog = changes.Catalog(Topology(), changes.Counters()).after(changes.first_change(CLUSTER, level))
     for node in nodes():
         catalog = catalog.after(changes.with_node(catalog, node))
-    places = place_table(catalog.topology, catalog.topology.nodes, 2, "gathered")
+    (places,) = place_tables(catalog.topology, catalog.topology.nodes, [2], "gathered")
     catalog = catalog.after(changes.with_new_table(catalog, sample_table(), places))
     catalog = catalog.after(changes.with_active_tables(catalog, [1]))
     wanted = replace(catalog.topology.table(1), global_indexes=(Index("by_pk", KeySchema(("pk",)), "ALL"),))

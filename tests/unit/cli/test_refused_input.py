@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.cli.cluster_backups.backup import show_backups
@@ -9,7 +10,6 @@ from trizone.cli.table_files.schema import schema_with_keys
 from trizone.cluster.archive.catalog_copy import CATALOGS, copy_of
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.settings import AutoAdminSettings, SettingsError, check_settings
 from trizone.dynamo.errors import ApiError
 from trizone.router.admin.split_keys import cut_at

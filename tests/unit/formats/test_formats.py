@@ -11,8 +11,8 @@ from random import Random
 import pytest
 from amazon.ion import simpleion
 
+from tests.support.simulated.objects import MemoryObjectStore
 from tests.unit.formats.samples import ITEM, JSON, LINE, read
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.dynamo.values import canonical_item, dump
 from trizone.formats.export_lines import ItemChange, export_lines
 from trizone.formats.manifests import Export, manifests

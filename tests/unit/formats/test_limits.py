@@ -12,8 +12,8 @@ from random import Random
 import pytest
 from amazon.ion import simpleion
 
+from tests.support.simulated.objects import MemoryObjectStore
 from tests.unit.formats.samples import ITEM, JSON, LINE, read
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 from trizone.dynamo.values import canonical_item, dump
 from trizone.formats import ion_binary, json_rows, rows

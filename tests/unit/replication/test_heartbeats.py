@@ -201,9 +201,9 @@ def test_a_promise_outlives_leaving() -> None:
     pair.exchange(1.0)
     pair.leave(7)
     pair.exchange(2.0)
-    assert pair.follower.promised_until(7) == 1.0 + TIMING.lease
-    assert pair.follower.promised_until(8) == 2.0 + TIMING.lease
-    assert pair.follower.promised_until(9) == NEVER
+    assert pair.follower.answered_at(7) == 1.0
+    assert pair.follower.answered_at(8) == 2.0
+    assert pair.follower.answered_at(9) == NEVER
 
 
 def test_withdrawn_pairs_are_named_once() -> None:

@@ -15,8 +15,8 @@ import pytest
 from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.requests.deadlines import ClientDeadlines
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, condition_failed, unavailable, validation

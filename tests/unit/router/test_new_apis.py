@@ -15,10 +15,10 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from tests.support.fakes.router import CLUSTER
+from tests.support.simulated.machine import SeededRandom
 from tests.unit.router.empty_admin import EmptyAutoAdmin
 from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.user import User
 from trizone.router.access.credentials import KnownKey

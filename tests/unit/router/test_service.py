@@ -11,10 +11,10 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
 from tests.support.fakes.router import CLUSTER
+from tests.support.simulated.machine import SeededRandom
 from tests.unit.router.empty_admin import EmptyAutoAdmin
 from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.settings import RouterSettings
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology
 from trizone.cluster.runtime.files import read_file, replace_file
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.storagenode.catalog_copy import load_catalog, save_catalog
 from trizone.storagenode.identity import FILE_NAME, IdentityError, start_identity
 

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.support.simulated.stores import MemoryStores
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.store import StoreBroken, StoreFull
 
 

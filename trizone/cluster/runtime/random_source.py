@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import secrets
 from typing import Protocol
 
@@ -12,10 +11,6 @@ class RandomSource(Protocol):
 
     def below(self, bound: int) -> int:
         """A whole number from 0 to `bound` - 1."""
-        ...
-
-    def fraction(self) -> float:
-        """A number from 0 up to, but not including, 1."""
         ...
 
     def bytes(self, count: int) -> bytes:
@@ -30,29 +25,6 @@ class SystemRandom:
         """A whole number from 0 to `bound` - 1."""
         return secrets.randbelow(bound)
 
-    def fraction(self) -> float:
-        """A number from 0 up to, but not including, 1."""
-        return secrets.SystemRandom().random()
-
     def bytes(self, count: int) -> bytes:
         """`count` random bytes."""
         return secrets.token_bytes(count)
-
-
-class SeededRandom:
-    """The same numbers for the same seed, for tests and the simulator."""
-
-    def __init__(self, seed: int) -> None:
-        self._random = random.Random(seed)
-
-    def below(self, bound: int) -> int:
-        """A whole number from 0 to `bound` - 1."""
-        return self._random.randrange(bound)
-
-    def fraction(self) -> float:
-        """A number from 0 up to, but not including, 1."""
-        return self._random.random()
-
-    def bytes(self, count: int) -> bytes:
-        """`count` random bytes."""
-        return self._random.randbytes(count)

@@ -20,7 +20,6 @@ from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large, value_depth, va
 from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, sorted_members, too_deep
 
 _FEW_ACTIONS = 3
-_SETS = ("SS", "NS", "BS")
 
 
 class UpdateResult(msgspec.Struct, frozen=True):

@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.support.samples.autoadmin import CLUSTER, create, nodes, sample_catalog, sample_table
+from tests.support.samples.autoadmin import CLUSTER, create, nodes, plan, sample_catalog, sample_table
 from trizone.autoadmin.catalog import changes
 from trizone.autoadmin.catalog.actions import ActivateIndexes, ActivateTables
 from trizone.autoadmin.catalog.changes import Catalog
-from trizone.autoadmin.plans.planner import place_tables, plan
+from trizone.autoadmin.plans.planner import place_tables
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.wire import common_pb2, node_pb2

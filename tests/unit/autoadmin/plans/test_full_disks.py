@@ -8,7 +8,7 @@ from tests.support.samples.autoadmin import nodes
 from tests.support.samples.autoadmin_scene import LOST, Scene
 from trizone.autoadmin.catalog.actions import AddReplica, ChangeLeaving
 from trizone.autoadmin.catalog.changes import with_node
-from trizone.autoadmin.plans.planner import Rules
+from trizone.autoadmin.plans.situation import Rules
 from trizone.cluster.catalog.topology import NodePlace
 
 

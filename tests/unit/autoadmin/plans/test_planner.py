@@ -8,11 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.samples.autoadmin import create, nodes, report, sample_catalog, sample_table
+from tests.support.samples.autoadmin import create, nodes, plan, report, sample_catalog, sample_table
 from trizone.autoadmin.catalog.actions import ActivateTables, ForgetReplicas
 from trizone.autoadmin.catalog.changes import Catalog, with_active_tables, without_table
-from trizone.autoadmin.plans.planner import Leaders, partition_count, place_table, place_tables, plan
+from trizone.autoadmin.plans.planner import partition_count, place_tables
 from trizone.autoadmin.plans.room import absent_nodes
+from trizone.autoadmin.plans.situation import Leaders
 from trizone.autoadmin.plans.view import SILENT_SECONDS, View
 from trizone.cluster.configuration import with_values
 from trizone.cluster.settings import AutoAdminSettings
@@ -82,10 +83,10 @@ def test_the_same_view_gives_the_same_places_whatever_the_order_of_nodes() -> No
 
 def test_a_silent_node_gets_nothing_and_a_missing_zone_is_told() -> None:
     catalog = sample_catalog(nodes(2))
-    placements = place_table(catalog.topology, {1, 3, 5}, 4, "spread")
+    (placements,) = place_tables(catalog.topology, {1, 3, 5}, [4], "spread")
     assert {node.id for placement in placements for node in placement.nodes} == {1, 3, 5}
     with pytest.raises(ApiError, match=r"registered storage nodes in three zones; those with one are: a, c\.$"):
-        place_table(catalog.topology, {1, 2, 5}, 4, "spread")
+        place_tables(catalog.topology, {1, 2, 5}, [4], "spread")
     with pytest.raises(ApiError, match=r"live storage nodes in two zones; those with one are: a\.$") as caught:
         place_tables(catalog.topology, {1, 2}, [4], "spread", absent={3, 5})
     assert (caught.value.type, caught.value.status) == ("InternalServerError", 500)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.samples.autoadmin import nodes
+from tests.support.samples.autoadmin import nodes, plan
 from tests.support.samples.autoadmin_scene import LAST_REPORT, LOST, RULES, Scene
 from trizone.autoadmin.catalog.actions import (
     AddReplica,
@@ -22,7 +22,6 @@ from trizone.autoadmin.catalog.changes import Catalog, with_node, without_table
 from trizone.autoadmin.catalog.membership import with_draining
 from trizone.autoadmin.plans.health import TAKEN_OVER_SECONDS
 from trizone.autoadmin.plans.performing import perform
-from trizone.autoadmin.plans.planner import plan
 from trizone.autoadmin.plans.view import DEAF_SECONDS
 from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, Partition
 from trizone.cluster.wire import common_pb2, node_pb2

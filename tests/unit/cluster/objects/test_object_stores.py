@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.object_stores import check_contract
+from tests.support.simulated.objects import MemoryObjectStore
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.objects import s3
 from trizone.cluster.objects.folder import FolderStore
-from trizone.cluster.objects.memory import MemoryObjectStore
 from trizone.cluster.objects.storage import ConfiguredStorage
 from trizone.cluster.objects.store import AccessDeniedError, NoSuchBucketError, ObjectStoreError
 from trizone.cluster.settings import Settings

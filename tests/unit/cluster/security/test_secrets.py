@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from trizone.cluster.runtime.random_source import SeededRandom
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.security.secrets import PREFIX, Keyring, SecretError, make_key_file, read_keyring
 from trizone.router.access.credentials_file import read_credentials
 

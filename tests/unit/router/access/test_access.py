@@ -10,8 +10,8 @@ import pytest
 from tests.support.operations import OPERATIONS, asks_of
 from tests.support.samples.access import ORDERS, PREFIX, account, allow, check, deny, may, policy, topology
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogUser
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.security.secrets import Keyring, Session, session_token
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Attachments

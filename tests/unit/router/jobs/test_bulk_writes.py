@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.fakes.router_plans import INDEXED, PlanCatalog
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.requests.call import StalePlanError
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, ApiError, internal, item_collection_too_large, transaction_conflict
 from trizone.router.jobs.bulk_writes import put_of, write_all

@@ -13,6 +13,7 @@ import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock
+from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -27,7 +28,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder, SnapshotReader
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 

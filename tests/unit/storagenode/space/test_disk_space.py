@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
+from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.runtime.ballast import Ballast
 from trizone.cluster.runtime.local_disk import LocalDisk
@@ -16,7 +17,6 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.starting import when_there_is_room
 from trizone.storagenode.storage import stop_files
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.single_pages import RoomAhead
 from trizone.storagenode.storage.trash import Trash
 

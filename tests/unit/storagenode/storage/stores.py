@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.store import Stores
 
 

@@ -9,11 +9,12 @@ from random import Random
 import lmdb
 import pytest
 
+from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore, MemoryStores
+from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import ALL, RowWalk, is_summed, sum_of, verify_row
 from trizone.storagenode.storage.store import Applied, Store, StoreBroken, Stores, WriteBatch
 

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.simulated.stores import MemoryStores
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log
 from trizone.replication.membership import Membership
@@ -15,7 +16,6 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.storage.memory_store import MemoryStores
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.snapshot_recovery import log_summary, restore_state

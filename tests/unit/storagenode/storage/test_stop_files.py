@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
-from trizone.storagenode.storage.memory_store import MemoryStores
+from tests.support.simulated.stores import MemoryStores
 from trizone.storagenode.storage.stop_files import (
     UNSTEADY_MAX,
     LastStop,

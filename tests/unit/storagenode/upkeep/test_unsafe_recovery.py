@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.cluster.runtime.random_source import SeededRandom
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import Entry

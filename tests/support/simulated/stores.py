@@ -1,0 +1,78 @@
+"""A simulated node's stores, in memory."""
+
+from __future__ import annotations
+
+from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.store import Store
+
+
+class MemoryRestoration:
+    """A store made from a `MemoryCopy`."""
+
+    def __init__(self) -> None:
+        self._data = bytearray()
+        self._store = MemoryStore()
+
+    def write(self, data: bytes) -> None:
+        """The next bytes of the copy."""
+        self._data += data
+
+    def open(self) -> MemoryStore:
+        """Open the store without installing it."""
+        self._store.load(bytes(self._data))
+        return self._store
+
+    def open_empty(self) -> MemoryStore:
+        """A store that has applied nothing yet."""
+        return self._store
+
+    def place(self, into: Store) -> None:
+        """Put it in its place."""
+        assert isinstance(into, MemoryStore)
+        into.take_over(self._store)
+
+    swap = place
+
+    def discard(self) -> None:
+        """Nothing to do."""
+
+
+class MemoryStores:
+    """The stores of a simulated node."""
+
+    trash_bytes = 0
+
+    def __init__(self) -> None:
+        self._stores: dict[tuple[int, int], MemoryStore] = {}
+
+    def open(self, partition: int, replica: int) -> MemoryStore:
+        """The store of a replica, empty if there was none."""
+        return self._stores.setdefault((partition, replica), MemoryStore())
+
+    def exists(self, partition: int, replica: int) -> bool:
+        """Whether the replica has a store."""
+        return (partition, replica) in self._stores
+
+    def existing(self) -> list[tuple[int, int]]:
+        """(partition, replica) of every store that is there."""
+        return sorted(self._stores)
+
+    def restore(self, partition: int, replica: int) -> MemoryRestoration:  # noqa: ARG002
+        """Start restoring a store from a copy."""
+        return MemoryRestoration()
+
+    stage = restore
+
+    def clear_staged(self) -> None:
+        """Nothing outlives a process."""
+
+    def retire(self, partition: int, replica: int) -> None:
+        """Put a store away that was dropped by order."""
+        self._stores.pop((partition, replica), None)
+
+    def discard(self, partition: int, replica: int) -> None:
+        """Throw a store away."""
+        self._stores.pop((partition, replica), None)
+
+    def empty_trash(self, needed: int = 0) -> None:
+        """There is no trash."""
