@@ -121,7 +121,7 @@ class BackupKeeper:
             except ArchiveDamagedError as error:
                 await self.close()
                 if reading.snapshot is None:
-                    await self._give_up(reading.contents.time, backups)
+                    self._fail_all(backups)
                 else:
                     await self._writer.record_damage(error.name)
             except CorruptItem:
@@ -151,34 +151,25 @@ class BackupKeeper:
         saved = self._writer.saved
         if is_followed and (saved.through < saved.damaged_at or needs_snapshot(saved, 0)):
             return False
-        await self._give_up(time, backups)
-        return True
-
-    async def _begin_uncovered(self, time: int, backups: dict[str, Backup]) -> None:
-        """A system backup. Every history since its table's deletion may have that moment, or the finished backup."""
-        fork, table = self._writer.claim.fork, self._folder.table
-        roots = [self._folder.root, *(fork.parents if fork else ())]
-        makers = {backup.source.root for backup in backups.values() if backup.source}
-        for root in roots:
-            with contextlib.suppress(ArchiveDamagedError, NotArchivedError):
-                contents = await TableFolder(self._folder.store, root, table).contents(
-                    ArchivedPeriod.at(root, table, time)
-                )
-                self._reading = _Reading(None, contents)
-                return
-            if root in makers:
-                break
-        await self._give_up(time, backups)
-
-    async def _give_up(self, time: int, backups: dict[str, Backup]) -> None:
-        """Move system backups to the last intact time, if there is one. Delete the others."""
         system = {key: backup for key, backup in backups.items() if backup.expires}
         if system and (intact := await self._last_intact(time)) is not None:
             await self._change({key: backup.moved_to(intact) for key, backup in system.items()})
-            return
+            return True
+        self._fail_all(backups)
+        await self._change({key: None for key, backup in backups.items() if not backup.expires})
+        return True
+
+    async def _begin_uncovered(self, time: int, backups: dict[str, Backup]) -> None:
+        """A system backup, which a parent may have finished, or may finish before the next attempt."""
+        self._sweeper.forget()  # the copies of an earlier attempt are needed again
+        try:
+            self._reading = _Reading(None, (await self._folder.backup(names.backup_name(min(backups), time))).contents)
+        except ArchiveDamagedError:
+            self._fail_all(backups)
+
+    def _fail_all(self, backups: dict[str, Backup]) -> None:
         for key in backups:
             self._fail(key, "cannot be finished, because objects that it needs are damaged")
-        await self._change({key: None for key, backup in backups.items() if not backup.expires})
 
     async def _last_intact(self, time: int) -> ArchivedPeriod | None:
         """The last moment before `time` that avoids the known damage, if damage rules out `time`."""
@@ -234,7 +225,7 @@ class BackupKeeper:
     async def _distrust(self, reading: _Reading, backups: dict[str, Backup], reason: str) -> None:
         await self.close()
         if reading.snapshot is None:
-            await self._give_up(reading.contents.time, backups)
+            self._fail_all(backups)
             return
         _log.error("a backup of table %d needs a new snapshot: %s", self._folder.table, reason)
         saved = self._writer.saved

@@ -390,7 +390,7 @@ def test_a_new_leader_that_cannot_copy_the_catalog_pins_only_if_a_stored_copy_na
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("parent_has", ["the backup", "a damaged backup", "the moment", "nothing"])
+@pytest.mark.parametrize("parent_has", ["the backup", "a damaged backup", "only the moment"])
 def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(monkeypatch, parent_has):
     async def read_later(*arguments):
         await asyncio.sleep(0.1)
@@ -408,19 +408,17 @@ def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(mon
         try:
             await other.start()
             await asyncio.sleep(5)
+            if parent_has == "a damaged backup":
+                objects |= {key: data[:-1] for key, data in objects.items() if "/data/" in key}
+            await fork.start()
+            await fork.until(lambda: "has forked" in problems(fork), "fork")
+            await asyncio.sleep(10)
+            assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), parent_has != "the backup")
+            is_readable, is_intact = True, parent_has != "a damaged backup"
+            await asyncio.sleep(20)
         finally:
             await other.cluster.close()
-        for key in list(objects):
-            if "/manifests/" in key and parent_has != "the moment":
-                del objects[key]
-            elif "/data/" in key and parent_has == "a damaged backup":
-                objects[key] = objects[key][:-1]
-        is_readable, is_intact = True, parent_has in ("the backup", "the moment")
-        await fork.start()
-        await fork.until(lambda: "has forked" in problems(fork), "fork")
-        await asyncio.sleep(10)
         (shown,) = (await fork.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
-        assert (pins(objects), "cannot be finished" in problems(fork)) == (set(), not is_intact)
         assert shown["BackupStatus"] == ("AVAILABLE" if is_intact else "CREATING")
         for key in [key for key in objects if fork.root.name not in key]:
             del objects[key]
@@ -429,4 +427,5 @@ def test_an_inherited_system_backup_without_its_tables_manifest_ends_its_pin(mon
     is_readable, read = False, BackupKeeper._read
     monkeypatch.setattr(BackupKeeper, "_read", read_later)
     monkeypatch.setattr("trizone.autoadmin.archive.writer.inherited_manifest", no_manifest)
+    monkeypatch.setattr("trizone.autoadmin.archive.backups.TRY_AGAIN_S", 15)
     run(story)

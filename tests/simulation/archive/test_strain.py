@@ -383,30 +383,3 @@ def test_a_table_that_pauses_briefly_is_not_polled_like_an_idle_one(monkeypatch)
         assert took < 3
 
     run(story)
-
-
-def test_a_system_backup_that_only_a_lost_manifest_covers_gets_the_last_intact_time(monkeypatch):
-    monkeypatch.setattr("trizone.autoadmin.archive.service.SYSTEM_BACKUP_WAIT_S", 0)
-
-    async def story(copy, objects):
-        await copy.note_moment()
-        await asyncio.sleep(3)
-        folder, expected = folder_of(copy), dict(copy.items)
-        earlier = {key: data for key, data in objects.items() if key.startswith(folder.manifests)}
-
-        def lose_the_newest():
-            for key in [key for key in objects if key.startswith(folder.manifests)]:
-                del objects[key]
-            objects.update(earlier)
-
-        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "lost"}, "version": {"N": "1"}})
-        with monkeypatch.context() as patched:
-            patched.setattr(BackupKeeper, "due", lambda *_: {})
-            await copy.call("DeleteTable", TableName=TABLE)
-            await copy.fail_over(lose_the_newest)
-        await copy.until(lambda: "before its table's deletion" in problems(copy), "move the backup")
-        await asyncio.sleep(4)
-        (shown,) = (await copy.call("ListBackups", BackupType="SYSTEM"))["BackupSummaries"]
-        assert await restored(copy, [shown["BackupArn"]]) == expected
-
-    run(story)
