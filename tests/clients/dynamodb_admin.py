@@ -2,30 +2,19 @@
 
 from __future__ import annotations
 
-import json
+import os
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from pathlib import Path
 
+import boto3
+
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
-CREDENTIAL = "AWS4-HMAC-SHA256 Credential=key/20260101/us-east-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0"
 TABLE = "admin-pages"
-
-
-def call(url: str, operation: str, body: object) -> None:
-    """A request to the endpoint."""
-    headers = {
-        "X-Amz-Target": f"DynamoDB_20120810.{operation}",
-        "Content-Type": "application/x-amz-json-1.0",
-        "Authorization": CREDENTIAL,
-    }
-    with urllib.request.urlopen(urllib.request.Request(url, json.dumps(body).encode(), headers), timeout=30) as answer:
-        answer.read()
 
 
 def free_port() -> int:
@@ -81,12 +70,16 @@ def main(url: str, folder: Path) -> None:
         "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}],
         "GlobalSecondaryIndexes": [{**index, "Projection": {"ProjectionType": "ALL"}}],
     }
-    call(url, "CreateTable", definition)
+    environment = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_REGION": "us-east-1"}
+    os.environ.update(environment, AWS_EC2_METADATA_DISABLED="true")
+    client = boto3.client("dynamodb", endpoint_url=url, region_name="us-east-1")
+    client.create_table(**definition)
     for key in ("first-item", "second-item"):
         item = {"p": {"S": key}, "n": {"N": "12.5"}, "m": {"M": {"nested": {"S": "x"}}}}
-        call(url, "PutItem", {"TableName": TABLE, "Item": item})
+        client.put_item(TableName=TABLE, Item=item)
     port = free_port()
     command = [str(folder / "node_modules" / ".bin" / "dynamodb-admin"), "-H", "127.0.0.1", "-p", str(port)]
+    command.append("--skip-default-credentials")  # they include a session token, which a cluster with users refuses
     program = subprocess.Popen([*command, "--dynamo-endpoint", url], stdout=subprocess.DEVNULL)
     try:
         wait_for(port)
@@ -94,7 +87,7 @@ def main(url: str, folder: Path) -> None:
     finally:
         program.terminate()
         program.wait(20)
-    call(url, "DeleteTable", {"TableName": TABLE})
+    client.delete_table(TableName=TABLE)
 
 
 def wait_for(port: int) -> None:
