@@ -161,11 +161,12 @@ class BackupKeeper:
 
     async def _begin_uncovered(self, time: int, backups: dict[str, Backup]) -> None:
         """A system backup, which a parent may have finished, or may finish before the next attempt."""
-        self._sweeper.forget()  # the copies of an earlier attempt are needed again
         try:
             self._reading = _Reading(None, (await self._folder.backup(names.backup_name(min(backups), time))).contents)
         except ArchiveDamagedError:
             self._fail_all(backups)
+        else:
+            self._sweeper.forget()  # the copies of an earlier attempt are needed again
 
     def _fail_all(self, backups: dict[str, Backup]) -> None:
         for key in backups:
