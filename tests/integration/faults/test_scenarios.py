@@ -40,6 +40,15 @@ def test_the_example_survives_each_shipped_scenario(tmp_path, name):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("name", ["throttling", "bad-day"])
+def test_an_sdk_that_draws_its_longest_pauses_meets_every_fault(tmp_path, name):
+    unlucky = f"import random, runpy; random.random = lambda: 0.99; runpy.run_path({PROGRAM[1]!r}, run_name='__main__')"
+    report = str(tmp_path / "report.html")
+    result = finished("scenario", "run", name, "--report", report, "--", sys.executable, "-c", unlucky, timeout=100)
+    assert re.search("passed +the program meets every fault", result.stdout), result.stdout
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "problem"), [("true", "read or wrote no item"), ("./missing", "cannot be started")]
 )
