@@ -40,11 +40,11 @@ def test_the_example_survives_each_shipped_scenario(tmp_path, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["throttling", "bad-day"])
-def test_an_sdk_that_draws_its_longest_pauses_meets_every_fault(tmp_path, name):
+def test_an_sdk_that_draws_its_longest_pauses_meets_every_throttle(tmp_path):
+    """The naive program leaves every retry to the SDK."""
     unlucky = f"import random, runpy; random.random = lambda: 0.99; runpy.run_path({PROGRAM[1]!r}, run_name='__main__')"
-    report = str(tmp_path / "report.html")
-    result = finished("scenario", "run", name, "--report", report, "--", sys.executable, "-c", unlucky, timeout=100)
+    program, report = (sys.executable, "-c", unlucky, "--naive"), str(tmp_path / "report.html")
+    result = finished("scenario", "run", "throttling", "--report", report, "--", *program, timeout=100)
     assert re.search("passed +the program meets every fault", result.stdout), result.stdout
 
 
