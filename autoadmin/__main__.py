@@ -17,7 +17,7 @@ from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, until_stopped
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.executor import ThreadExecutor
+from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.security.access import AUTO_ADMIN
 from trizone.cluster.settings import AutoAdminSettings
@@ -31,10 +31,11 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     clock = SystemClock()
     security = security_of(settings, AUTO_ADMIN, clock.wall)
     try:
-        store = LmdbState(settings.data)
+        store = LmdbState(settings.data, syncs=not settings.ephemeral)
     except StateError as error:
         raise StartError(str(error)) from error
-    executor, transport = ThreadExecutor("state"), GrpcTransport(security)
+    executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("state")
+    transport = GrpcTransport(security)
     service = AutoAdmin(settings, store, transport, executor, clock)
     launcher = LauncherClient(settings.cluster_id)
     faults = FaultController(settings.cluster_id, clock, launcher.supervise)

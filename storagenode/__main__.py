@@ -19,9 +19,9 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, settle_garbage
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.cpu import CpuMeter
-from trizone.cluster.runtime.executor import ThreadExecutor
+from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
-from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
@@ -47,11 +47,13 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         settings = take_folder(settings).settings
     except FolderError as error:
         raise StartError(str(error)) from error
-    clock, disk = SystemClock(), LocalDisk()
+    clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
     transport = GrpcTransport(security_of(settings, STORAGE_NODE, clock.wall))
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
-    log_executor, executor = ThreadExecutor("log"), ThreadExecutor("work", WORKER_THREADS)
-    stores = LmdbStores(disk, f"{settings.data}/partitions", f"{settings.data}/trash", clock.wall)
+    log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")
+    executor = ThreadExecutor("work", WORKER_THREADS)
+    data = settings.data
+    stores = LmdbStores(disk, f"{data}/partitions", f"{data}/trash", clock.wall, syncs=not settings.ephemeral)
     faults = FaultAgent(settings, transport)
     seams = Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor, CpuMeter(clock))
     node = StorageNode(settings, seams)

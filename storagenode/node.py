@@ -83,7 +83,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Seams:
-    """The node's injected dependencies. `log_executor` has one thread, reserved for the log."""
+    """The node's injected dependencies. `log_executor` has one thread for the log, or none in an ephemeral node."""
 
     clock: Clock
     disk: Disk
@@ -212,6 +212,9 @@ class StorageNode:
             batch = self.log.take()
             self.log.write(batch)
             self.log.written(batch)
+        if self.settings.ephemeral:  # nothing is synced, so the next start is one after a crash of the process
+            self.abandon()
+            return
         self.registry.sync()
         self.abandon()
         try:
@@ -325,7 +328,10 @@ class StorageNode:
             self.splits.participants,
             self.splits.coordinator,
         )
-        writer = CatalogWriter(seams.disk, settings.data, self.space, seams.executor, clock)
+        saving = (
+            seams.log_executor if settings.ephemeral else seams.executor
+        )  # without syncs, it needs no thread either
+        writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)
         self.registry: Replicas = Replicas(parts, self._context, self._events, self.timing, self._random, writer.saved)
         self._catalog_updates = CatalogUpdates(
             self.identity,
@@ -339,7 +345,7 @@ class StorageNode:
             readers,
             self.session,
         )
-        self._loops += [writer.run, partial(self.session.run, self._catalog_updates.update)]
+        self._loops += [self.registry.young.run, writer.run, partial(self.session.run, self._catalog_updates.update)]
 
     def _build_serving(self, parts: NodeParts) -> None:
         settings, clock, tasks, space, replicas = self.settings, self.clock, self.tasks, self.space, self.replicas

@@ -15,7 +15,7 @@ from trizone.autoadmin.consensus.records import Damaged, StateWrite, StoredState
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, Ballast
 from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 
 MAP_BYTES = 1 << 30
 
@@ -43,10 +43,12 @@ class StateStore(Protocol):
 class LmdbState:
     """The state in an LMDB environment of its own, which one process holds at a time."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, *, syncs: bool = True) -> None:
         """Open or make it. Raises StateError when another process has it, or it is damaged."""
         os.makedirs(directory, exist_ok=True)
         self._directory = directory
+        self._syncs = syncs
+        self._disk = LocalDisk() if syncs else UnsyncedDisk()
         self._lock = os.open(f"{directory}/lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -54,7 +56,7 @@ class LmdbState:
             os.close(self._lock)
             raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
         self._environment: lmdb.Environment | None = None
-        self._ballast = Ballast(LocalDisk(), directory, ADMIN_BALLAST_BYTES)
+        self._ballast = Ballast(self._disk, directory, ADMIN_BALLAST_BYTES)
         try:
             self._with_ballast(self._opened)
         except OSError as error:
@@ -63,16 +65,16 @@ class LmdbState:
         except lmdb.Error as error:
             os.close(self._lock)
             raise _damaged(directory, error) from error
-        LocalDisk().sync_directory(directory)
+        self._disk.sync_directory(directory)
 
     def _opened(self) -> lmdb.Environment:
         if self._environment is not None:
             return self._environment
         path = f"{self._directory}/state"
         os.makedirs(path, exist_ok=True)
-        allocate_lock_file(LocalDisk(), path)
+        allocate_lock_file(self._disk, path)
         try:
-            self._environment = lmdb.open(path, map_size=MAP_BYTES, lib_version=1)
+            self._environment = lmdb.open(path, map_size=MAP_BYTES, sync=self._syncs, lib_version=1)
         except lmdb.DiskError as error:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)) from error
         return self._environment
@@ -87,7 +89,7 @@ class LmdbState:
             self._close_environment()
             with self._ballast.borrow():
                 work()
-        if self._ballast.held < ADMIN_BALLAST_BYTES and LocalDisk().free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
+        if self._ballast.held < ADMIN_BALLAST_BYTES and self._disk.free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
             self._ballast.fill()
 
     def load(self) -> StoredState:

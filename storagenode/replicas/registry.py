@@ -28,6 +28,7 @@ from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
 from trizone.storagenode.storage.failed_sync import discard_unsynced
@@ -90,6 +91,7 @@ class Replicas:
         self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
         self._topology = Topology()
         self._before_drop = before_drop
+        self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---
 
@@ -198,29 +200,35 @@ class Replicas:
             self._events.role_changed(hosted)
         self._changed(partition)
 
-    async def _flushed(self, store: Store) -> None:
+    async def _flushed(self, store: Store | None) -> None:
         """Wait for the records of a new replica. If the node stops first, close its store."""
         try:
             await self._context.flusher.flushed()
         except asyncio.CancelledError:
-            store.close()
+            if store is not None:
+                store.close()
             raise
 
     async def _open(self, partition: Partition, place: ReplicaPlace, topology: Topology) -> None:
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
         membership = _founders(partition) if founds else UNKNOWN
-        store = MemoryStore() if place.log_only else await self._opened(partition.id, place.replica)
-        if store is None:
-            await asyncio.sleep(RETRY_SECONDS)
-            self._changed(partition.id)  # tries again, unless the catalog has withdrawn the replica
-            return
+        store: Store | None = MemoryStore() if place.log_only else None
+        if store is None and not (founds and self._may_begin_in_memory(partition.id, place.replica)):
+            store = await self._opened(partition.id, place.replica)
+            if store is None:
+                await asyncio.sleep(RETRY_SECONDS)
+                self._changed(partition.id)  # tries again, unless the catalog has withdrawn the replica
+                return
         log = self._context.log
         log.open_partition(partition.id, place.replica)
         if founds:
             log.append_membership(partition.id, 0, membership.encode())
         await self._flushed(store)
         origin = _Origin(membership, HardState(0, 0), LogSummary(), is_new=True, log_only=place.log_only)
-        hosted = self._add(partition.id, place.replica, partition, origin, store)
+        opened = self._stores.begin(partition.id, place.replica) if store is None else store
+        hosted = self._add(partition.id, place.replica, partition, origin, opened)
+        if store is None:
+            self.young.add(hosted)
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
@@ -228,6 +236,12 @@ class Replicas:
             hosted.perform(hosted.replica.elections.stand(self._context.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
+
+    def _may_begin_in_memory(self, partition: int, replica: int) -> bool:
+        """Otherwise `_opened` waits for space, or checks what an earlier run has left."""
+        stores, context = self._stores, self._context
+        context.space.measure(log_is_short=context.flusher.short_of_space)
+        return not (context.short_of_space or stores.has_begun(partition, replica) or stores.exists(partition, replica))
 
     def _create_store(self, partition: int, replica: int) -> Store:
         existed = self._stores.exists(partition, replica)
@@ -240,6 +254,8 @@ class Replicas:
 
     async def _opened(self, partition: int, replica: int) -> Store | None:
         """The store of a new replica; None if there is no space for it. Raises LogBroken if it is an old one."""
+        if self._stores.has_begun(partition, replica):
+            raise _log_lost(partition, "its replica was opened before")
         try:
             store = await self._executor.run(partial(self._create_store, partition, replica))
         except (OSError, StoreFull) as error:
@@ -249,10 +265,7 @@ class Replicas:
             return None
         if applied := store.applied().position:
             store.close()
-            raise LogBroken(
-                f"the log holds nothing of partition {partition}, but position {applied} was applied, so that the "
-                f"log is lost: {LogCorrupt.REMEDY}"
-            )
+            raise _log_lost(partition, f"position {applied} was applied")
         return store
 
     async def _drop(self, hosted: HostedReplica) -> None:
@@ -270,8 +283,11 @@ class Replicas:
                 async with asyncio.timeout(RETRY_SECONDS):
                     await durable.wait()
         hosted.store.close()
-        if not hosted.replica.log_only:
-            await self._executor.run(partial(self._remove_files, hosted.partition_id, hosted.replica.replica))
+        ids = hosted.partition_id, hosted.replica.replica
+        if self._stores.exists(*ids) or self._snapshots.newest(*ids):
+            await self._executor.run(partial(self._remove_files, *ids))
+        else:  # it was only in memory, so nothing blocks
+            self._stores.retire(*ids)
         await durable.wait()
         self._events.role_changed(hosted)
         self._changed(hosted.partition_id)
@@ -322,10 +338,18 @@ class Replicas:
         """Make every store durable. Blocks. Raises StoreBroken."""
         for hosted in self._hosted.values():
             try:
+                with suppress(StoreFull):  # the next start applies the log again
+                    hosted.store.persist()
                 hosted.store.sync()
             except StoreError as error:
                 hosted.store.close()
                 raise discard_unsynced(self._stores, hosted.partition_id, hosted.replica.replica, error) from error
+
+
+def _log_lost(partition: int, evidence: str) -> LogBroken:
+    return LogBroken(
+        f"the log holds nothing of partition {partition}, but {evidence}, so that the log is lost: {LogCorrupt.REMEDY}"
+    )
 
 
 def _is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:

@@ -72,6 +72,7 @@ class LmdbRestoration:
         assert self._store is not None, "opened first"
         assert isinstance(into, LmdbStore)
         file = f"{self._folder}/{DATA_FILE}"
+        self._disk.make_directory(self._folder)  # a store that is still in memory has none
         self._disk.rename(self._path, file)
         into.swap(self._store, file)
 

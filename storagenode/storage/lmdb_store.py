@@ -15,11 +15,13 @@ from typing import TypeAlias, cast
 
 import lmdb
 
+from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
+from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, item_moved, row_hash, sum_of
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, WriteBatch
 
@@ -39,14 +41,23 @@ class LmdbStore:
         map_bytes: int = FIRST_MAP_BYTES,
         copied: bool = False,
         is_file: bool = False,
+        later_on: Disk | None = None,
+        syncs: bool = True,
     ) -> None:
         """Open, or create in an existing folder. Raises StoreBroken if it is damaged or another replica's, StoreUnknown
         if a newer version of Trizone wrote it.
 
         `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
         `is_file`: `path` is a file, not a folder. `map_bytes`: the first size of its memory map.
+        `later_on`: it begins empty and in memory, and creates its folder on this disk when it has to.
         """
-        self._environment = Environment(path, map_bytes, is_file=copied or is_file, create=not copied)
+        self._environment: Environment | MemoryEnvironment = (
+            Environment(path, map_bytes, is_file=copied or is_file, create=not copied)
+            if later_on is None
+            else MemoryEnvironment(later_on, path)
+        )
+        self._syncs = syncs
+        self._unsynced_folder = None if later_on is None else (later_on, path)
         self._walking = threading.Lock()
         self._sum = RowSum()
         try:
@@ -95,6 +106,8 @@ class LmdbStore:
         """One transaction. Raises StoreFull, StoreBroken, ValueError; then nothing of it was kept."""
         if batch.applied.position < self._applied.position:
             raise ValueError(f"position {batch.applied.position} is applied after {self._applied.position}")
+        if isinstance(self._environment, MemoryEnvironment) and self._environment.is_full:
+            self.persist()
         after, moved = self._environment.write(bound(self._write, batch), self._end_walk)
         self._applied = batch.applied
         self._sum.take(after, moved)
@@ -158,9 +171,28 @@ class LmdbStore:
             for key, value in rows:
                 yield layout.decode_operation_ids(key, value)
 
+    def persist(self) -> None:
+        """Move the rows from memory to the disk, unless they are there. Raises StoreError."""
+        self._on_disk()
+
+    def _on_disk(self) -> Environment:
+        if isinstance(self._environment, MemoryEnvironment):
+            self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
+        return self._environment
+
     def sync(self) -> None:
-        """Make everything durable."""
+        """Make everything on the disk durable."""
+        if not self._syncs or isinstance(self._environment, MemoryEnvironment):
+            return
         self._environment.sync()
+        if self._unsynced_folder is not None:
+            disk, path = self._unsynced_folder
+            try:
+                disk.sync_directory(path)
+                disk.sync_directory(path.rpartition("/")[0])
+            except OSError as error:
+                raise StoreBroken(str(error)) from error
+            self._unsynced_folder = None
 
     def space(self) -> Space:
         """The file up to its last page, and the pages of its tree."""
@@ -168,14 +200,14 @@ class LmdbStore:
 
     def copy(self) -> LmdbCopy:
         """A copy under a read transaction that ends with it: until then the file may grow."""
-        return self._environment.copy(layout.decode_applied(self.row(layout.APPLIED_KEY)))
+        return self._on_disk().copy(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
     def swap(self, other: LmdbStore, file: str) -> None:
         """Exchange contents with `other`, whose file was renamed to `file`. The other store may then only be closed."""
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
-        self._environment.renamed(file)
+        self._on_disk().renamed(file)
 
     def close(self) -> None:
         """Close without syncing. Copies end; a sync or a slice of a walk under way is waited for."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -15,12 +16,16 @@ from trizone.storagenode.storage.trash import Trash
 class LmdbStores:
     """The environments of a node, one folder each under `directory`."""
 
-    def __init__(self, disk: Disk, directory: str, trash: str, wall: Callable[[], float]) -> None:
+    def __init__(
+        self, disk: Disk, directory: str, trash: str, wall: Callable[[], float], *, syncs: bool = True
+    ) -> None:
         """`disk` must be the real one (`LocalDisk`), since LMDB bypasses it. `wall`: the wall clock."""
         self._disk = disk
         self._directory = directory
+        self._syncs = syncs
         self._staging = f"{directory}.staged"
         self._trash = Trash(disk, trash, wall)
+        self._begun = BegunStores(disk, f"{directory}.begun")
 
     def open(self, partition: int, replica: int) -> LmdbStore:
         """The store of a replica, empty if there was none."""
@@ -30,7 +35,7 @@ class LmdbStores:
             self._disk.make_directory(path)
             self._disk.sync_directory(self._directory)
         allocate_lock_file(self._disk, path)
-        store = LmdbStore(path, partition, replica)
+        store = LmdbStore(path, partition, replica, syncs=self._syncs)
         try:
             self._disk.sync_directory(path)
         except OSError:
@@ -38,19 +43,26 @@ class LmdbStores:
             raise
         return store
 
+    def begin(self, partition: int, replica: int) -> LmdbStore:
+        """An empty store in memory, for a replica that has none."""
+        self._begun.add(partition, replica)
+        return LmdbStore(self._path(partition, replica), partition, replica, later_on=self._disk, syncs=self._syncs)
+
+    def has_begun(self, partition: int, replica: int) -> bool:
+        """Whether the replica's store began in memory, in this run or an earlier one."""
+        return (partition, replica) in self._begun.slots
+
     def exists(self, partition: int, replica: int) -> bool:
-        """Whether the replica has a store."""
+        """Whether the replica has a store on the disk."""
         return self._disk.exists(self._path(partition, replica))
 
     def existing(self) -> list[tuple[int, int]]:
-        """(partition, replica) of every store that is there."""
-        found: list[tuple[int, int]] = []
-        if not self._disk.exists(self._directory):
-            return found
-        for name in self._disk.list(self._directory):
+        """(partition, replica) of every store that is there, or has begun."""
+        found = set(self._begun.slots)
+        for name in self._disk.list(self._directory) if self._disk.exists(self._directory) else ():
             partition, _, replica = name.partition("-")
-            found.append((int(partition, 16), int(replica, 16)))
-        return found
+            found.add((int(partition, 16), int(replica, 16)))
+        return sorted(found)
 
     def restore(self, partition: int, replica: int) -> LmdbRestoration:
         """Start restoring a store from a copy."""
@@ -73,12 +85,13 @@ class LmdbStores:
         return LmdbRestoration(
             self._disk,
             self._path(partition, replica),
-            lambda file, copied: _open_file(self._disk, file, partition, replica, copied=copied),
+            lambda file, copied: self._open_file(file, partition, replica, copied=copied),
             path,
         )
 
     def retire(self, partition: int, replica: int) -> None:
         """Move a closed store to the trash. Delete it if the disk has no space even for that."""
+        self._begun.remove(partition, replica)
         path = self._path(partition, replica)
         if not self._disk.exists(path):
             return
@@ -101,6 +114,7 @@ class LmdbStores:
 
     def discard(self, partition: int, replica: int) -> None:
         """Throw a closed store away."""
+        self._begun.remove(partition, replica)
         path = self._path(partition, replica)
         if self._disk.exists(path):
             self._disk.remove_tree(path)
@@ -109,7 +123,6 @@ class LmdbStores:
     def _path(self, partition: int, replica: int) -> str:
         return f"{self._directory}/{partition:016x}-{replica:016x}"
 
-
-def _open_file(disk: Disk, path: str, partition: int, replica: int, *, copied: bool) -> LmdbStore:
-    allocate_lock_file(disk, path, is_file=True)
-    return LmdbStore(path, partition, replica, copied=copied, is_file=True)
+    def _open_file(self, path: str, partition: int, replica: int, *, copied: bool) -> LmdbStore:
+        allocate_lock_file(self._disk, path, is_file=True)
+        return LmdbStore(path, partition, replica, copied=copied, is_file=True, syncs=self._syncs)

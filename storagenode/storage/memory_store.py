@@ -108,6 +108,9 @@ class MemoryStore:
         for key, value in self._range(layout.OPERATION_IDS, layout.prefix_end(layout.OPERATION_IDS)):
             yield layout.decode_operation_ids(key, value)
 
+    def persist(self) -> None:
+        """Nothing to do."""
+
     def sync(self) -> None:
         """Nothing to do."""
 

@@ -119,8 +119,12 @@ class Store(Protocol):
         """All operation id rows kept, in order of position."""
         ...
 
+    def persist(self) -> None:
+        """Move a store from `Stores.begin` to the disk, without a sync. After an error it is still in memory."""
+        ...
+
     def sync(self) -> None:
-        """Make everything durable. Raises StoreBroken: then the store is not to be trusted after a restart."""
+        """Make everything on the disk durable. Raises StoreBroken: then it is not to be trusted after a restart."""
         ...
 
     def space(self) -> Space:
@@ -174,12 +178,21 @@ class Stores(Protocol):
         """The store of a replica, empty if there was none. Raises StoreBroken, StoreFull, OSError."""
         ...
 
+    def begin(self, partition: int, replica: int) -> Store:
+        """An empty store for a new replica whose first log record is durable. It is only in memory until it grows or
+        is persisted or copied. Waits for no sync. Raises OSError."""
+        ...
+
+    def has_begun(self, partition: int, replica: int) -> bool:
+        """Whether this run or an earlier one called `begin` for a store that was not thrown away since."""
+        ...
+
     def exists(self, partition: int, replica: int) -> bool:
-        """Whether the replica has a store."""
+        """Whether the replica has a store on the disk."""
         ...
 
     def existing(self) -> list[tuple[int, int]]:
-        """(partition, replica) of every store that is there."""
+        """(partition, replica) of every store that is there, or has begun."""
         ...
 
     def restore(self, partition: int, replica: int) -> Restoration:

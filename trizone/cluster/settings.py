@@ -103,6 +103,9 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     data_slots: bool = False
     """Use the first free numbered folder in `data`, and append its number to `name`. For scaled containers that share a
     volume."""
+    ephemeral: bool = False
+    """Never sync `data`, which then survives a killed process but not a restart of the machine. `trizone up
+    --ephemeral` sets it."""
     listen: Address = "127.0.0.1:0"
     """The address for routers, other nodes and auto-admin."""
     advertise: Annotated[str, Meta(pattern=HOST_PORT_OR_NOTHING)] = ""
@@ -162,6 +165,9 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
 
     data: Text
     """The data directory. No other process may use it."""
+    ephemeral: bool = False
+    """Never sync `data`, which then survives a killed process but not a restart of the machine. `trizone up
+    --ephemeral` sets it."""
     listen: Address = "127.0.0.1:0"
     """The address for routers, storage nodes and the other members."""
     peers: tuple[Address, ...] = ()

@@ -157,6 +157,8 @@ class Launcher:
             self._host,
         )
         settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
+        if options.ephemeral:
+            settings["ephemeral"] = "true"
         self._enforces = settings.get("auth", self._access.auth) == "enforce"
         self._console: ConsoleListener | None = None
         if options.console:

@@ -21,6 +21,7 @@ from trizone.local.ports import HOST, resolve
 PER_PROCESS = {
     "listen": "use --host and --port",
     "data": "use --data",
+    "ephemeral": "use --ephemeral",
     **dict.fromkeys(("tls_certificate", "tls_key"), "use --tls"),
     **dict.fromkeys(("own_listen", "metrics_listen", "advertise"), "trizone status shows the addresses"),
     **dict.fromkeys(("name", "zone", "data_slots", "peers"), "to choose it, start each process with --config"),

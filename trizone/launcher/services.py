@@ -22,8 +22,8 @@ from trizone.cluster.faults.messages import StoppedNodes
 from trizone.cluster.ids import cluster_id
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
-from trizone.cluster.runtime.executor import ThreadExecutor
-from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
+from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks, start
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
@@ -219,7 +219,7 @@ class Services:
             peers=tuple(other for other in self._admin_addresses if other != address),
             **self._admin_settings,
         )
-        transport, executor = self._transport(stack), self._executor(stack, "auto-admin")
+        transport, executor = self._transport(stack), InlineExecutor()
         make = partial(AutoAdmin, settings, MemoryState(), transport, executor, self._clock, self._random)
         members, index = self.auto_admins, len(self.auto_admins)
         members.append(make())
@@ -255,17 +255,18 @@ class Services:
             zone=zone,
             listen=address,
             data=str(data),
+            ephemeral=True,
             auto_admins=self._admin_addresses,
             **self.node_settings,
         )
-        disk, faults = LocalDisk(), FaultAgent(settings, self._transport(stack))
+        disk, faults = UnsyncedDisk(), FaultAgent(settings, self._transport(stack))
         seams = Seams(
             clock=self._clock,
             disk=disk,
-            stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", self._clock.wall),
+            stores=LmdbStores(disk, f"{data}-partitions", f"{data}-trash", self._clock.wall, syncs=False),
             transport=faults.transport,
             random=self._random,
-            log_executor=self._executor(stack, f"{zone}-log"),
+            log_executor=InlineExecutor(),
             executor=self._executor(stack, zone),
         )
         node = StorageNode(settings, seams)
@@ -333,6 +334,5 @@ async def _kill(node: StorageNode, running: asyncio.Task[Any], server: MemorySer
     running.cancel()
     await server.crash()
     await asyncio.wait([running])
-    for executor in (seams.log_executor, seams.executor):
-        await asyncio.to_thread(executor.close)
+    await asyncio.to_thread(seams.executor.close)
     node.abandon()

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-WRITES = ("write", "writev", "pwrite64", "sendto", "sendmsg", "fdatasync")
+WRITES = ("write", "writev", "pwrite64", "sendto", "sendmsg", "fdatasync", "fsync")
 _LINE = re.compile(r"(?P<thread>\d+) +(?P<at>\d+\.\d+) (?P<text>.*)")
 _CALL = re.compile(r"(?P<name>\w+)\((?P<descriptor>\d+)(?P<arguments>.*)", re.DOTALL)
 _RESUMED = re.compile(r"<\.\.\. \w+ resumed>")

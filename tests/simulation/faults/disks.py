@@ -133,7 +133,7 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
     if not found:
         return
     key = storm.random.choice(found)
-    with store._environment._lmdb.begin(write=True) as writing:
+    with store._on_disk()._lmdb.begin(write=True) as writing:
         value = bytearray(writing.get(key) or b"?")
         value[storm.random.randrange(len(value))] ^= 1 << storm.random.randrange(8)
         writing.put(key, bytes(value))

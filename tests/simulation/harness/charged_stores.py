@@ -61,6 +61,10 @@ class ChargedStores(LmdbStores):
             self._stores[path] = ChargedStore(self._disk, path)
         return self._stores[path]
 
+    def begin(self, partition, replica):
+        """As `open`."""
+        return self.open(partition, replica)
+
     def restore(self, partition, replica):
         return ChargedRestoration(self.open(partition, replica))
 

@@ -26,7 +26,13 @@ class WatchedStores(LmdbStores):
 
     def open(self, partition: int, replica: int) -> LmdbStore:
         """As always."""
-        store = super().open(partition, replica)
+        return self._watched(super().open(partition, replica), partition, replica)
+
+    def begin(self, partition: int, replica: int) -> LmdbStore:
+        """As always."""
+        return self._watched(super().begin(partition, replica), partition, replica)
+
+    def _watched(self, store: LmdbStore, partition: int, replica: int) -> LmdbStore:
         sync, name, synced = store.sync, Path(self._path(partition, replica)).name, self.synced
 
         def watched() -> None:
@@ -61,7 +67,7 @@ def _spoil(store: LmdbStore, random: Random) -> None:
     """Some rows are gone, and nothing says so."""
     with closing(store.rows(layout.ITEM, layout.prefix_end(layout.ITEM))) as rows:
         keys = [key for key, _ in islice(rows, SPOILT_ROWS_MAX)]
-    with store._environment._lmdb.begin(write=True) as writing:
+    with store._on_disk()._lmdb.begin(write=True) as writing:
         for key in keys:
             if random.random() < 0.5:
                 writing.delete(key)

@@ -81,7 +81,7 @@ def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
         end = layout.prefix_end(layout.OPERATION_IDS)
         with closing(store.rows(layout.OPERATION_IDS, end)) as rows:
             keys = [key for key, _ in rows]
-        with store._environment._lmdb.begin(write=True) as writing:
+        with store._on_disk()._lmdb.begin(write=True) as writing:
             for key in keys:
                 writing.delete(key)
 

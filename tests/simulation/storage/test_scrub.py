@@ -47,7 +47,7 @@ def hide(hosted: HostedReplica) -> None:
         store._put(key, None)
     else:
         assert isinstance(store, LmdbStore)
-        with store._environment._lmdb.begin(write=True) as writing:
+        with store._on_disk()._lmdb.begin(write=True) as writing:
             assert writing.delete(key)
 
 

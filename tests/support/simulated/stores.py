@@ -49,6 +49,14 @@ class MemoryStores:
         """The store of a replica, empty if there was none."""
         return self._stores.setdefault((partition, replica), MemoryStore())
 
+    def begin(self, partition, replica):
+        """As `open`."""
+        return self.open(partition, replica)
+
+    def has_begun(self, partition: int, replica: int) -> bool:  # noqa: ARG002
+        """No store is lost with its process."""
+        return False
+
     def exists(self, partition: int, replica: int) -> bool:
         """Whether the replica has a store."""
         return (partition, replica) in self._stores

@@ -24,6 +24,18 @@ class BlockingExecutor(Protocol):
         ...
 
 
+class InlineExecutor:
+    """Runs functions on the event loop. For writes without a sync, which take less time than the way to a thread."""
+
+    async def run(self, function: Callable[[], T]) -> T:
+        """Run `function` once the callbacks that are due have run, so that their messages leave first."""
+        await asyncio.sleep(0)
+        return function()
+
+    def close(self) -> None:
+        """No call is running."""
+
+
 class ThreadExecutor:
     """Runs blocking functions in a pool of threads. One thread gives strict order.
 

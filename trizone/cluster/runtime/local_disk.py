@@ -81,10 +81,12 @@ class LocalFile:
 class LocalDisk:
     """The file system as this process sees it."""
 
+    _file = LocalFile
+
     def open(self, path: str, *, create: bool = False) -> LocalFile:
         """Open for reading and writing. Raises FileNotFoundError unless `create`."""
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
-        return LocalFile(os.open(path, flags, 0o600))
+        return self._file(os.open(path, flags, 0o600))
 
     def exists(self, path: str) -> bool:
         """Whether there is a file or folder of this name."""
@@ -138,3 +140,19 @@ class LocalDisk:
             with suppress(OSError):
                 return str(os.stat(f"/sys/fs/{kind}/{device.readlink().name}").st_ino)
         return ""
+
+
+class UnsyncedFile(LocalFile):
+    """A file of `UnsyncedDisk`."""
+
+    def sync(self) -> None:
+        """Nothing: the operating system has the data."""
+
+
+class UnsyncedDisk(LocalDisk):
+    """For the data of an ephemeral cluster, which has to survive only the end of a process."""
+
+    _file = UnsyncedFile
+
+    def sync_directory(self, path: str) -> None:
+        """Nothing: the operating system has the names."""

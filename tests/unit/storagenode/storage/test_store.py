@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from tests.unit.storagenode.storage.stores import make_stores
+from tests.unit.storagenode.storage.stores import keys, make_stores, put
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -32,18 +32,9 @@ def stores(request: pytest.FixtureRequest, tmp_path: Path) -> Stores:
     return make_stores(request.param, tmp_path)
 
 
-@pytest.fixture
-def store(stores: Stores) -> Store:
-    return stores.open(1, 2)
-
-
-def put(store: Store, **items: bytes | None) -> None:
-    position = store.applied().position + 1
-    store.write(WriteBatch(Applied(position), {key.encode(): value for key, value in items.items()}))
-
-
-def keys(store: Store, start: bytes = b"", end: bytes = b"", *, reverse: bool = False) -> list[bytes]:
-    return [key for key, _ in store.scan(start, end, reverse=reverse)]
+@pytest.fixture(params=["open", "begin"])
+def store(request: pytest.FixtureRequest, stores: Stores) -> Store:
+    return getattr(stores, request.param)(1, 2)
 
 
 def test_an_empty_store_has_applied_nothing(store: Store) -> None:

@@ -1,0 +1,47 @@
+"""Moves the stores of new partitions from memory to the disk, unless their table is gone by then."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from trizone.cluster.runtime.clock import Clock
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.storage.errors import StoreBroken, StoreFull
+
+YOUNG_SECONDS: Final = 2.0
+"""Longer than most tests use a table. Until then a drop leaves no trash, and a restart applies the whole log."""
+PAUSE_SECONDS: Final = 0.001
+"""Between two stores, each of which holds up the event loop for about as long."""
+
+
+class YoungStores:
+    """The replicas whose stores may still be in memory, oldest first."""
+
+    def __init__(self, clock: Clock, space: DiskSpace) -> None:
+        self._clock = clock
+        self._space = space
+        self._due: asyncio.Queue[tuple[float, HostedReplica]] = asyncio.Queue()
+
+    def add(self, hosted: HostedReplica) -> None:
+        """The replica's store is to be on the disk in `YOUNG_SECONDS`."""
+        self._due.put_nowait((self._clock.boottime() + YOUNG_SECONDS, hosted))
+
+    async def run(self) -> None:
+        """Move stores until cancelled."""
+        while True:
+            due, hosted = await self._due.get()
+            if not hosted.dropped:
+                await asyncio.sleep(max(due - self._clock.boottime(), PAUSE_SECONDS))
+            if not hosted.dropped:
+                self._persist(hosted)
+
+    def _persist(self, hosted: HostedReplica) -> None:
+        try:
+            hosted.store.persist()
+        except StoreFull as error:
+            self._space.write_failed(error)
+            self.add(hosted)
+        except StoreBroken as error:
+            hosted.events.damaged(hosted, f"its store cannot be written ({error})", hidden=True)

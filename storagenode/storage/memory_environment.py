@@ -1,0 +1,150 @@
+"""Holds the first rows of a new store in memory, behind the calls that `LmdbStore` makes to an LMDB environment.
+
+Creating and removing an environment costs more than all requests to a small table that a test uses once. The log has
+everything that is in here.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Generator, Iterator
+from contextlib import suppress
+from typing import Any, Final, TypeVar
+
+from trizone.cluster.runtime.disk import Disk
+from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken, StoreError, StoreFull, is_out_of_space
+from trizone.storagenode.storage.lmdb_copy import DATA_FILE
+from trizone.storagenode.storage.lmdb_environment import Environment
+from trizone.storagenode.storage.store import Space
+
+BYTES_MAX: Final = 64 << 10
+"""Each write copies the map of rows and each scan sorts it, which is cheap only for a few hundred rows."""
+
+T = TypeVar("T")
+
+
+class _Cursor:
+    """The part of LMDB's cursor that stores use."""
+
+    def __init__(self, rows: _Rows) -> None:
+        self._rows = rows
+        self._keys = sorted(rows.values)
+        self._at = 0
+
+    def set_range(self, key: bytes) -> bool:
+        self._at = bisect_left(self._keys, key)
+        return self._at < len(self._keys)
+
+    def prev(self) -> bool:
+        self._at -= 1
+        return self._at >= 0
+
+    def last(self) -> bool:
+        self._at = len(self._keys)
+        return self.prev()
+
+    def key(self) -> bytes:
+        return self._keys[self._at] if self._at < len(self._keys) else b""
+
+    def item(self) -> tuple[bytes, bytes]:
+        return self.key(), self._rows.values.get(self.key(), b"")
+
+    def delete(self) -> None:
+        self._rows.pop(self._keys.pop(self._at))
+
+    def iterprev(self) -> Iterator[tuple[bytes, bytes]]:
+        return ((key, self._rows.values[key]) for key in self._keys[self._at :: -1])
+
+    def __iter__(self) -> Iterator[tuple[bytes, bytes]]:
+        return ((key, self._rows.values[key]) for key in self._keys[self._at :])
+
+    def __enter__(self) -> _Cursor:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+
+class _Rows:
+    """One version of all rows, with the part of LMDB's transaction that stores use. It never changes once committed."""
+
+    def __init__(self, values: dict[bytes, bytes], size: int) -> None:
+        self.values = values
+        self.size = size
+
+    def replace(self, key: bytes, value: bytes) -> bytes | None:
+        if not 0 < len(key) <= layout.KEY_BYTES_MAX:
+            raise ValueError(f"a key is longer than {layout.KEY_BYTES_MAX} bytes or empty")
+        before = self.values.get(key)
+        self.values[key] = bytes(value)
+        self.size += len(value) + (len(key) if before is None else -len(before))
+        return before
+
+    def pop(self, key: bytes) -> bytes | None:
+        before = self.values.pop(key, None)
+        if before is not None:
+            self.size -= len(key) + len(before)
+        return before
+
+    put, delete = replace, pop
+
+    def cursor(self) -> _Cursor:
+        return _Cursor(self)
+
+
+class MemoryEnvironment:
+    """Stands in for the `Environment` in the folder `path`, which it does not create before `to_disk`."""
+
+    def __init__(self, disk: Disk, path: str) -> None:
+        self.path = path
+        self._disk = disk
+        self._rows = _Rows({}, 0)
+        self._closed = False
+
+    @property
+    def is_full(self) -> bool:
+        """Whether further writes belong into LMDB."""
+        return self._rows.size > BYTES_MAX
+
+    def get(self, key: bytes) -> bytes | None:
+        """The value of one row."""
+        return self._rows.values.get(key)
+
+    def scan(self, rows: Callable[[Any], Iterator[T]]) -> Generator[T, None, None]:
+        """Run `rows` on the version that is current at the first row."""
+        yield from rows(self._rows.cursor())
+
+    def write(self, change: Callable[[Any], T], _end_scans: Callable[[], None]) -> T:
+        """Run `change` on a new version, which becomes current unless it raises."""
+        rows = _Rows(self._rows.values.copy(), self._rows.size)
+        result = change(rows)
+        self._rows = rows
+        return result
+
+    def space(self) -> Space:
+        """The rows' own bytes."""
+        return Space(self._rows.size, self._rows.size)
+
+    def close(self) -> None:
+        """The rows never reach the disk."""
+        self._closed = True
+
+    def to_disk(self, map_bytes: int) -> Environment:
+        """Create the environment, and write all rows in one transaction. Syncs nothing. Raises StoreError."""
+        if self._closed:
+            raise StoreBroken(f"{self.path} is closed")
+        environment, rows = None, sorted(self._rows.values.items())
+        try:
+            self._disk.make_directory(self.path)
+            allocate_lock_file(self._disk, self.path)
+            environment = Environment(self.path, map_bytes, is_file=False, create=True)
+            environment.write(lambda writing: writing.cursor().putmulti(rows), lambda: None)
+        except (OSError, StoreError) as error:
+            if environment is not None:
+                environment.close()
+            with suppress(OSError):
+                self._disk.remove(f"{self.path}/{DATA_FILE}")
+            raise (StoreFull if is_out_of_space(error) else StoreBroken)(str(error)) from error
+        return environment
