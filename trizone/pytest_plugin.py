@@ -6,7 +6,10 @@ def test_orders(trizone):
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterator, Sequence
+from importlib.machinery import ModuleSpec, PathFinder
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -18,10 +21,28 @@ if TYPE_CHECKING:
 __all__ = ["trizone", "trizone_client", "trizone_cluster", "trizone_faults"]
 
 
+class _PlainImports:
+    """Finds Trizone's modules before pytest does.
+
+    pytest rewrites the assertions in the whole package of a plugin. It ignores the installed bytecode for that, and so
+    takes seconds in every new environment, and in every run that cannot write its cache.
+    """
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, path, target) if name.startswith("trizone.") else None
+
+
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Runs before any conftest.py can import Trizone."""
+    finder = _PlainImports()
+    sys.meta_path.insert(0, finder)
+    early_config.add_cleanup(lambda: sys.meta_path.remove(finder))
+
+
 @pytest.fixture(scope="session")
 def trizone() -> Iterator[str]:
     """The endpoint (http://127.0.0.1:PORT) of an empty cluster, started when first asked for, one for the whole run."""
-    from trizone.in_process import Cluster
+    from trizone import Cluster
 
     with Cluster() as cluster:
         yield cluster.endpoint
@@ -30,7 +51,7 @@ def trizone() -> Iterator[str]:
 @pytest.fixture
 def trizone_cluster() -> Iterator[Cluster]:
     """A cluster for this test alone, without tables. It shares nothing with the cluster of the `trizone` fixture."""
-    from trizone.in_process import Cluster
+    from trizone import Cluster
 
     with Cluster() as cluster:
         yield cluster
