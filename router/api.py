@@ -5,11 +5,12 @@ A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, Literal, Protocol, TypeAlias
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, AnyStr, Final, Literal, Protocol, TypeAlias
 
 import msgspec
 
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.permissions import AccessRequest, Arns, Permissions
 from trizone.router.access.sigv4 import SERVICE
@@ -87,10 +88,6 @@ class Api(msgspec.Struct, frozen=True, eq=False):
         """Raises KeyError unless it is implemented."""
         return Operation(self, self.prefix + name, self.shapes[name], self.specs[name], not name.startswith(_READING))
 
-    def operations(self) -> list[Operation]:
-        """The implemented ones."""
-        return [self.operation(name) for name in self.specs]
-
 
 class Operation(msgspec.Struct, frozen=True, eq=False):
     """An implemented operation. `name` has its API's prefix."""
@@ -104,3 +101,18 @@ class Operation(msgspec.Struct, frozen=True, eq=False):
     def permissions(self, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
         """For a request that has passed shape validation. Raises ApiError if it is malformed."""
         return self.spec.permissions(self.name, body, arns)
+
+
+def operations_by_name(apis: Iterable[Api]) -> Mapping[str, Operation]:
+    """The implemented operations, by their names with the API's prefix."""
+    return _lazily({api.prefix + name: (api, name) for api in apis for name in api.specs})
+
+
+def operations_by_target(apis: Iterable[Api]) -> Mapping[bytes, Operation]:
+    """The implemented operations that have an X-Amz-Target."""
+    prefixes = {api: api.protocol.target_prefix for api in apis if api.protocol.target_prefix}
+    return _lazily({f"{prefix}.{name}".encode(): (api, name) for api, prefix in prefixes.items() for name in api.specs})
+
+
+def _lazily(names: Mapping[AnyStr, tuple[Api, str]]) -> Mapping[AnyStr, Operation]:
+    return LazyMapping(names, lambda key: Api.operation(*names[key]))

@@ -8,8 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.throttling import policy_of
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.dynamo.throttling import control_plane_throttled
-from trizone.router.api import Api, Planner
+from trizone.router.api import Api, OperationSpec, Planner
 from trizone.router.context import RequestContext
 from trizone.router.http.limits import Limits
 from trizone.router.plan import Plan
@@ -23,9 +24,11 @@ class ControlPlaneLimit:
 
     def limited(self, api: Api) -> Api:
         """The API, with those operations behind the limit."""
-        control = {name: spec for name, spec in api.specs.items() if spec.plane == "control" and not api.prefix}
-        limited = {name: replace(spec, plan=partial(self._plan, spec.plan)) for name, spec in control.items()}
-        return replace(api, specs={**api.specs, **limited})
+        return api if api.prefix else replace(api, specs=LazyMapping(api.specs, lambda name: self._spec(api, name)))
+
+    def _spec(self, api: Api, name: str) -> OperationSpec:
+        spec = api.specs[name]
+        return replace(spec, plan=partial(self._plan, spec.plan)) if spec.plane == "control" else spec
 
     def _plan(self, plan: Planner, body: dict[str, Any], context: RequestContext) -> Plan:
         policy = policy_of(context.catalog.topology)

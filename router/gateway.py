@@ -28,7 +28,7 @@ from trizone.router.access.permissions import Arns
 from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.admin.request_records import shortened, tables_of
 from trizone.router.admin.routes import AdminRoute
-from trizone.router.api import Api, ApiProtocol, Operation, Planner
+from trizone.router.api import Api, ApiProtocol, Operation, Planner, operations_by_name, operations_by_target
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import (
     NO_REPLY,
@@ -97,14 +97,9 @@ class Gateway:
         admin_routes: Sequence[AdminRoute] = (),
     ) -> None:
         settings = context.settings
-        self.targets = {
-            f"{api.protocol.target_prefix}.{name}".encode(): api.operation(name)
-            for api in apis
-            if api.protocol.target_prefix
-            for name in api.specs
-        }
+        self.targets = operations_by_target(apis)
         self._apis = apis
-        self._by_name = {each.name: each for api in apis for each in api.operations()}
+        self._by_name = operations_by_name(apis)
         self._context = replace(context, invoke=self.invoke)
         self._executor, self._clock = context.executor, context.clock
         self._arns = Arns(context.region, context.account_id)

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Final
-
-from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, Metric
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Final
 
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.api import Operation
 from trizone.router.catalog import table_name
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
 
 SERVER_ERRORS: Final = ((500, "InternalServerError"), (503, "ServiceUnavailable"))
 ROWS_MAX: Final = 2_000
@@ -21,10 +22,10 @@ _THROTTLES: Final = (PROVISIONED_EXCEEDED, THROTTLING)
 class RequestMetrics:
     """Counts responses with a few additions each. The metric families are built on scrape."""
 
-    def __init__(self, operations: Collection[Operation] = ()) -> None:
+    def __init__(self, operations: Mapping[str, Operation] | None = None) -> None:
         """Server errors of `operations` start at 0, because Prometheus's rate() misses the first value of a series."""
-        self._answers = {(each.name, status, error): 0 for each in operations for status, error in SERVER_ERRORS}
-        self._on_items = {each.name for each in operations if each.spec.members}
+        self._operations = operations or {}
+        self._answers = {(name, status, error): 0 for name in self._operations for status, error in SERVER_ERRORS}
         self._latencies: dict[str, Histogram] = {}
         self._tables: dict[tuple[str, str], list[float]] = {}  # successes, seconds, errors, throttles
         self._named: dict[tuple[str, str], list[float]] = {}  # the same by names and ARNs, as requests have them
@@ -39,7 +40,7 @@ class RequestMetrics:
         latency.add(seconds)
         of_table = self._named.get((table, operation))
         if of_table is None:
-            exists = status == 200 or (error in _THROTTLES and operation in self._on_items)
+            exists = status == 200 or (error in _THROTTLES and self._is_on_items(operation))
             of_table = self._of_table(table if exists else "", operation)
         if status == 200:
             of_table[0] += 1
@@ -56,8 +57,13 @@ class RequestMetrics:
         self._named[table, operation] = of_table
         return of_table
 
+    def _is_on_items(self, operation: str) -> bool:
+        return operation in self._operations and self._operations[operation].spec.members is not None
+
     def collect(self) -> Iterable[Metric]:
         """The metric families."""
+        from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
+
         answers = CounterMetricFamily(
             "trizone_router_requests", "Answers to requests.", labels=("operation", "status", "error")
         )
@@ -73,6 +79,8 @@ class RequestMetrics:
         yield from self._collect_tables()
 
     def _collect_tables(self) -> Iterable[Metric]:
+        from prometheus_client.core import CounterMetricFamily
+
         labels = ("table", "operation")
         told = (
             ("requests", "Requests to a table that succeeded."),

@@ -16,6 +16,7 @@ from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.security.https import HttpsContext
@@ -30,7 +31,7 @@ from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.reachability import Reachability
 from trizone.router.admin.status_page import status_routes
-from trizone.router.api import Api
+from trizone.router.api import Api, operations_by_name
 from trizone.router.apis.registry import APIS
 from trizone.router.catalog import RouterCatalog
 from trizone.router.context import RequestContext
@@ -74,14 +75,21 @@ class Router:
         known_keys: Iterable[KnownKey] = (),
         storage: ObjectStorage | None = None,
         apis: Sequence[Api] = APIS,
+        *,
+        lazy: bool = False,
     ) -> None:
-        """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file."""
+        """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
+
+        A `lazy` router imports an operation or a job's code when it first needs it, which delays other requests.
+        """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
         transport = self._fault_agent.transport
         self.region = settings.region
         apis = list(map(ControlPlaneLimit().limited, apis))
-        operations = [operation for api in apis for operation in api.operations()]
+        operations = operations_by_name(apis)
+        if not lazy:
+            _ = (*operations.values(), *WORKERS.values())
         self.requests = RequestMetrics(operations)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
@@ -132,7 +140,7 @@ class Router:
             clock,
             lambda: self.executor.outstanding,
             self.replies,
-            weights={target: operation.spec.weight for target, operation in self._gateway.targets.items()},
+            weights=LazyMapping(self._gateway.targets, lambda target: self._gateway.targets[target].spec.weight),
             wait_seconds=wait_seconds,
             body_max=settings.max_body,
         )

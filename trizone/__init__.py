@@ -23,7 +23,9 @@ __all__ = ["Cluster"]
 def __getattr__(name: str) -> Any:
     """Import `Cluster` lazily, so that the command line starts faster."""
     if name == "Cluster":
-        from trizone.in_process import Cluster
+        from trizone.cluster.runtime.imports import without_garbage_collection
 
+        with without_garbage_collection():
+            from trizone.in_process import Cluster
         return Cluster
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

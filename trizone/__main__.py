@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 import os
-import runpy
 import signal
 import sys
 from collections.abc import Sequence
+from importlib import import_module
 from importlib.metadata import PackageNotFoundError, version
 
 from trizone.cli.cluster import add_commands
@@ -23,6 +23,7 @@ from trizone.cli.table import add_table_commands
 from trizone.cli.throttling import add_throttling_command
 from trizone.cli.up import add_up_commands
 from trizone.cli.user import add_user_commands
+from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.console.commands import add_console_command
 from trizone.errors import ClientError, CommandError, SetupError
 from trizone.launcher.parent import die_with_parent
@@ -72,8 +73,9 @@ def _service(arguments: argparse.Namespace) -> int:
     """Become `python -m trizone.SERVICE --config FILE …`."""
     die_with_parent()
     sys.argv = [f"trizone {arguments.command}", *(part for path in arguments.config for part in ("--config", path))]
-    runpy.run_module(f"trizone.{arguments.command}", run_name="__main__", alter_sys=True)
-    return 0
+    with without_garbage_collection():
+        service = import_module(f"trizone.{arguments.command}.__main__")
+    sys.exit(service.main())
 
 
 def _open_standard_streams() -> None:

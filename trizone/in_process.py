@@ -19,8 +19,10 @@ import msgspec
 import uvloop
 
 from trizone.cluster.configuration import problem_text
+from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.settings import (
+    LOG_SEGMENT_BYTES_MIN,
     AutoAdminSettings,
     RouterSettings,
     SettingsError,
@@ -29,7 +31,6 @@ from trizone.cluster.settings import (
 )
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.faults import Faults
-from trizone.launcher.composition import zones_of
 from trizone.launcher.services import Services
 from trizone.local.temporary import temporary_folder
 
@@ -290,6 +291,7 @@ class Cluster:
             credentials=self._credentials,
             router_settings={**self._router_settings, "own_listen": self._addresses[region]},
             admin_settings=self._admin_settings,
+            log_segment_bytes=LOG_SEGMENT_BYTES_MIN,  # allocating larger logs would take half of a start
             **self._node_settings,
         )
         return await self._stack.enter_async_context(services)

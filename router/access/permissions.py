@@ -11,16 +11,12 @@ from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Any, NamedTuple
 
-from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue, canonical_value
 from trizone.formats.manifests import under
 from trizone.router.catalog import table_name
-from trizone.router.partiql.parse import Parsed, check_together, parse
-from trizone.router.partiql.planning import item_key, plan_select
-from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
 from trizone.router.streams.identifiers import decode_iterator
 from trizone.router.tables.attachments import stream_label
 
@@ -36,7 +32,6 @@ RETURN_VALUES = "dynamodb:returnvalues"
 RETURN_CONSUMED_CAPACITY = "dynamodb:returnconsumedcapacity"
 ENCLOSING_OPERATION = "dynamodb:enclosingoperation"
 FULL_TABLE_SCAN = "dynamodb:fulltablescan"
-PARTIQL_ACTIONS = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDelete")
 
 
 class AccessRequest(NamedTuple):
@@ -90,21 +85,21 @@ def _item_details(
     if ATTRIBUTES in wanted:
         compiled = compile_request("DeleteItem" if operation == "ConditionCheckItem" else operation, body)
         trees = (compiled.condition, compiled.update, compiled.projection)
-        details[ATTRIBUTES] = _sorted({*item, *tree.attributes_of(*trees)})
+        details[ATTRIBUTES] = in_order({*item, *tree.attributes_of(*trees)})
     if table is not None:
-        details[LEADING_KEYS] = _leading([item], table.keys)
+        details[LEADING_KEYS] = leading_keys([item], table.keys)
     if operation == "GetItem":
         details[SELECT] = (_selected(body),)
     elif operation != "ConditionCheckItem":
-        details[RETURN_VALUES] = _return_values(body)
+        details[RETURN_VALUES] = return_values(body)
     return _with_capacity(details, body)
 
 
-def _return_values(body: Mapping[str, Any]) -> tuple[str, ...]:
+def return_values(body: Mapping[str, Any]) -> tuple[str, ...]:
     """A failed condition can also return the whole item, so that option counts as a value of ReturnValues."""
     wanted = {body.get("ReturnValues") or "NONE"}
     shown = body.get("ReturnValuesOnConditionCheckFailure")
-    return _sorted(wanted | {shown} if shown and shown != "NONE" else wanted)
+    return in_order(wanted | {shown} if shown and shown != "NONE" else wanted)
 
 
 def on_rows(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
@@ -119,10 +114,10 @@ def _row_details(
 ) -> dict[str, tuple[str, ...]]:
     compiled = compile_request(operation, body)
     names = tree.attributes_of(compiled.key_condition, compiled.filter, compiled.projection)
-    details = {ATTRIBUTES: _sorted(names), SELECT: (_selected(body),)}
+    details = {ATTRIBUTES: in_order(names), SELECT: (_selected(body),)}
     if compiled.key_condition is not None and table is not None:
-        keys = _keys(table, body.get("IndexName"))
-        details[LEADING_KEYS] = _sorted(_equated(compiled.key_condition, compiled.values, keys))
+        keys = keys_of(table, body.get("IndexName"))
+        details[LEADING_KEYS] = in_order(equated(compiled.key_condition, compiled.values, keys))
     return _with_capacity(details, body)
 
 
@@ -151,9 +146,9 @@ def _batch_get_details(
 ) -> dict[str, tuple[str, ...]]:
     keys = request["Keys"]
     names = {name for key in keys for name in key} | tree.attributes_of(compile_request("GetItem", request).projection)
-    details = {ATTRIBUTES: _sorted(names), SELECT: (_selected(request),)}
+    details = {ATTRIBUTES: in_order(names), SELECT: (_selected(request),)}
     if table is not None:
-        details[LEADING_KEYS] = _leading(keys, table.keys)
+        details[LEADING_KEYS] = leading_keys(keys, table.keys)
     return _with_capacity(details, body)
 
 
@@ -172,9 +167,9 @@ def _batch_write_details(
         for request in requests
         if request.get("PutRequest") or request.get("DeleteRequest")
     ]
-    details = {ATTRIBUTES: _sorted({name for item in items for name in item})}
+    details = {ATTRIBUTES: in_order({name for item in items for name in item})}
     if table is not None:
-        details[LEADING_KEYS] = _leading(items, table.keys)
+        details[LEADING_KEYS] = leading_keys(items, table.keys)
     return _with_capacity(details, body)
 
 
@@ -187,90 +182,14 @@ def on_transaction(enclosing: str, body: dict[str, Any], arns: Arns) -> Iterator
         for kind, request in member.items():
             operation = _ACTIONS.get(kind, "GetItem")
             for ask in on_item(operation, request, arns):
-                yield ask._replace(details=partial(_within, enclosing, ask.details))
+                yield ask._replace(details=partial(within, enclosing, ask.details))
 
 
-def _within(
+def within(
     enclosing: str, details: Details, table: Table | None, wanted: AbstractSet[str]
 ) -> dict[str, tuple[str, ...]]:
+    """The condition keys of a transaction's member."""
     return {**details(table, wanted), ENCLOSING_OPERATION: (enclosing,)}
-
-
-# --- PartiQL ---
-
-
-def on_statement(_operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """PartiQL has an action for each kind of statement."""
-    yield _asked_by(body["Statement"], body, arns)
-
-
-def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """One permission per statement."""
-    member = "TransactStatements" if operation == "ExecuteTransaction" else "Statements"
-    check_together(each["Statement"] for each in body[member])
-    for each in body[member]:
-        try:
-            ask = _asked_by(each["Statement"], each, arns)
-        except ApiError:
-            if member == "TransactStatements":
-                raise
-            continue  # the statement only gets an error and is not executed
-        if member == "TransactStatements":
-            ask = ask._replace(details=partial(_within, "ExecuteTransaction", ask.details))
-        yield ask
-
-
-def _asked_by(text: str, body: dict[str, Any], arns: Arns) -> AccessRequest:
-    parsed = parse(text)
-    source = source_of(parsed.statement)
-    kind = "Select" if isinstance(parsed.statement, Exists) else type(parsed.statement).__name__
-    resource = arns.index(source.table, source.index)
-    details = partial(_statement_details, parsed, body)
-    return AccessRequest(f"dynamodb:PartiQL{kind}", resource, table_name(source.table), details)
-
-
-def _statement_details(
-    parsed: Parsed, body: Mapping[str, Any], table: Table | None, _wanted: AbstractSet[str]
-) -> dict[str, tuple[str, ...]]:
-    values = parsed.fill(body.get("Parameters"))
-    statement = parsed.statement
-    if isinstance(statement, Exists):
-        statement = statement.select
-    match statement:
-        case Select():
-            return _select_details(statement, values, table)
-        case Insert():
-            item = values[statement.item].get("M") or {}
-            details = {ATTRIBUTES: _sorted(set(item)), RETURN_VALUES: _return_values(body)}
-            if table is not None:
-                details[LEADING_KEYS] = _leading([item], table.keys)
-            return details
-        case Update() | Delete():
-            names = tree.attributes_of(statement.where, statement.update if isinstance(statement, Update) else None)
-            shown = {"ReturnValues": statement.returning, **_shown_on_failure(body)}
-            details = {ATTRIBUTES: _sorted(names), RETURN_VALUES: _return_values(shown)}
-            if table is not None and (found := item_key(statement.where, values, table.keys)) is not None:
-                details[LEADING_KEYS] = _leading([found[0]], table.keys)
-            return details
-
-
-def _shown_on_failure(body: Mapping[str, Any]) -> dict[str, Any]:
-    name = "ReturnValuesOnConditionCheckFailure"
-    return {name: body[name]} if name in body else {}
-
-
-def _select_details(statement: Select, values: list[AttributeValue], table: Table | None) -> dict[str, tuple[str, ...]]:
-    names = tree.attributes_of(statement.where, statement.projection)
-    selected = "ALL_ATTRIBUTES" if statement.projection is None else "SPECIFIC_ATTRIBUTES"
-    details = {ATTRIBUTES: _sorted(names), SELECT: (selected,)}
-    if table is not None:
-        keys = _keys(table, statement.source.index)
-        ranges = plan_select(statement, values, keys).ranges
-        details[FULL_TABLE_SCAN] = ("false" if ranges else "true",)
-        if ranges:
-            found = {text for each in ranges for text in _equated(each, values, keys)}
-            details[LEADING_KEYS] = _sorted(found)
-    return details
 
 
 # --- tables and streams ---
@@ -383,17 +302,18 @@ def on_backups(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acc
 # --- parts ---
 
 
-def _keys(table: Table, index: str | None) -> KeySchema:
+def keys_of(table: Table, index: str | None) -> KeySchema:
     """The named index's keys, otherwise the table's. The operation itself rejects an unknown index."""
     several = (*table.local_indexes, *table.global_indexes)
     return next((each.keys for each in several if index and each.name == index), table.keys)
 
 
-def _leading(items: list[dict[str, AttributeValue]], keys: KeySchema) -> tuple[str, ...]:
-    return _sorted({_text(canonical_value(item[name])) for item in items for name in keys.hash if name in item})
+def leading_keys(items: list[dict[str, AttributeValue]], keys: KeySchema) -> tuple[str, ...]:
+    """The items' partition key values, as a policy sees them."""
+    return in_order({_text(canonical_value(item[name])) for item in items for name in keys.hash if name in item})
 
 
-def _equated(condition: tree.Condition, values: list[AttributeValue], keys: KeySchema) -> set[str]:
+def equated(condition: tree.Condition, values: list[AttributeValue], keys: KeySchema) -> set[str]:
     """The values that the condition's conjuncts set partition keys equal to."""
     found: set[str] = set()
     waiting: list[tree.Condition] = [condition]
@@ -413,7 +333,8 @@ def _text(value: AttributeValue) -> str:
     return str(next(iter(value.values())))
 
 
-def _sorted(texts: set[str]) -> tuple[str, ...]:
+def in_order(texts: set[str]) -> tuple[str, ...]:
+    """The values of a condition key."""
     return tuple(sorted(texts))
 
 

@@ -25,8 +25,6 @@ CONDITION_KEYS = {
         *("aws:SourceIp", "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "aws:RequestedRegion"),
     )
 }
-_JUDGED_AS = {name.lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions}
-"""Operations that are not actions themselves."""
 _S3_ACTIONS = ("s3:GetObject", "s3:PutObject")
 
 
@@ -80,8 +78,8 @@ def _mismatch(arn: str, service: str, regions: Collection[str], account_id: str)
 def _names(statement: Statement) -> Iterator[str]:
     for action in statement.actions.texts:
         name = action.removeprefix("dynamodb:")
-        if name in _JUDGED_AS:
-            yield f"the action {action!r} never matches: that operation needs {', '.join(_JUDGED_AS[name])}."
+        if name in _judged_as():
+            yield f"the action {action!r} never matches: that operation needs {', '.join(_judged_as()[name])}."
         elif not any(glob(action).matches(known.lower()) for known in (*_actions().values(), *_S3_ACTIONS)):
             yield f"the action {action!r} is unknown and never matches.{_meant(name, _actions())}"
     for condition in statement.conditions:
@@ -95,11 +93,17 @@ def _meant(name: str, known: dict[str, str]) -> str:
 
 
 @cache
+def _judged_as() -> dict[str, tuple[str, ...]]:
+    """Operations that are not actions themselves."""
+    return {name.lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions}
+
+
+@cache
 def _actions() -> dict[str, str]:
     """Actions by their lower-case name, without the service for those of DynamoDB."""
     return {
         (api.prefix + name).lower(): f"{api.signing_name}:{name}"
         for api in APIS
         for operation in api.shapes
-        for name in _JUDGED_AS.get((api.prefix + operation).lower(), (operation,))
+        for name in _judged_as().get((api.prefix + operation).lower(), (operation,))
     }

@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import pkgutil
+from collections.abc import Mapping
 from importlib import import_module
 
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import on_table
 from trizone.router.api import OperationSpec
 
 
-def specs_in(package: str) -> dict[str, OperationSpec]:
+def specs_in(package: str) -> Mapping[str, OperationSpec]:
     """The `SPEC` of each module, by the operation's name: get_item.py is GetItem.
 
     A module with only a `plan` belongs to DynamoDB's control plane, and needs the permission on the table that it
     names.
     """
-    specs = {}
-    for found in pkgutil.iter_modules(import_module(package).__path__):
-        module = import_module(f"{package}.{found.name}")
-        specs[found.name.title().replace("_", "")] = getattr(module, "SPEC", None) or OperationSpec(
-            module.plan, on_table
-        )
-    return specs
+    modules = {
+        found.name.title().replace("_", ""): f"{package}.{found.name}"
+        for found in pkgutil.iter_modules(import_module(package).__path__)
+    }
+
+    def load(name: str) -> OperationSpec:
+        module = import_module(modules[name])
+        return getattr(module, "SPEC", None) or OperationSpec(module.plan, on_table)
+
+    return LazyMapping(modules, load)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -32,7 +32,7 @@ class RouterFaults:
     """`active`: a fault may affect requests. The methods that take or return faults raise FaultError."""
 
     def __init__(
-        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Iterable[Operation]
+        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Mapping[str, Operation]
     ) -> None:
         self.active = False
         self.events = InjectedEvents()
@@ -40,7 +40,7 @@ class RouterFaults:
         self._agent = agent
         self._catalog = catalog
         self._executor = executor
-        self._operations = {each.name: each for each in operations}
+        self._operations = operations
         self._state = FaultState()
 
     async def apply(self, state: FaultState) -> None:

@@ -9,8 +9,8 @@ from typing import Any
 import orjson
 
 from trizone.dynamo.errors import ApiError
-from trizone.router.apis.dynamodb.batch_execute_statement import statement_error
 from trizone.router.items.members import RequestMember
+from trizone.router.items.statement_errors import statement_error
 
 
 def only(operation: str, body: dict[str, Any], wanted: Callable[[int], bool]) -> dict[str, Any]:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-
-from prometheus_client.core import CounterMetricFamily, Metric
+from typing import TYPE_CHECKING
 
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.throttling import ThrottledError
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
 
 
 class InjectedEvents:
@@ -36,6 +38,8 @@ class InjectedEvents:
 
     def collect(self) -> Iterable[Metric]:
         """The metric families."""
+        from prometheus_client.core import CounterMetricFamily
+
         throttles = CounterMetricFamily(
             "trizone_router_injected_throttle_events",
             "Reads and writes that a fault throttled or left unprocessed.",

@@ -35,6 +35,7 @@ TURN_SECONDS: Final = 0.01
 """No further request is started in an iteration of the event loop after this time, whatever their weights."""
 SWEEP_SECONDS: Final = 0.1
 
+_ANY_WEIGHT: Final = Weight()
 _Queued: TypeAlias = tuple[HttpRequest, Respond]
 _log = logging.getLogger(__name__)
 
@@ -65,7 +66,6 @@ class RequestQueue:
         self._calls = calls
         self._replies = replies
         self._weights = weights
-        self._few_calls = {target for target, weight in weights.items() if weight.has_few_calls}
         self._wait_seconds = wait_seconds
         self._body_max = body_max
         self._requests: list[_Queued] = []
@@ -84,7 +84,8 @@ class RequestQueue:
         elif b"content-encoding" in headers and request.sent is None:
             self._enqueue(request, respond, "compressed", COMPRESSED_WEIGHT)
         elif len(request.body) > SMALL_BYTES or not (
-            (self._is_calm and headers.get(b"x-amz-target") in self._few_calls) or request.method != b"POST"
+            (self._is_calm and self._weights.get(headers.get(b"x-amz-target", b""), _ANY_WEIGHT).has_few_calls)
+            or request.method != b"POST"
         ):
             self._enqueue(request, respond, *self._weigh(request))
         else:
@@ -121,7 +122,7 @@ class RequestQueue:
 
     def _weigh(self, request: HttpRequest) -> tuple[object, int]:
         target = request.headers.get(b"x-amz-target", b"")
-        return flow_and_weight(target, self._weights.get(target) or Weight(), request.body)
+        return flow_and_weight(target, self._weights.get(target, _ANY_WEIGHT), request.body)
 
     def _enqueue(self, request: HttpRequest, respond: Respond, flow: object, weight: int) -> None:
         size = len(request.body) + len(request.sent or b"") + sum(map(len, request.headers.values())) + REQUEST_BYTES

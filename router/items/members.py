@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
-from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.values import AttributeValue
 from trizone.router.catalog import table_name
-from trizone.router.partiql.parse import parse
-from trizone.router.partiql.statements import Exists, Insert, is_read, source_of
 
 
 class RequestMember(NamedTuple):
@@ -35,7 +32,7 @@ def one_item(operation: str, body: dict[str, Any]) -> list[RequestMember]:
 def row_range(operation: str, body: dict[str, Any]) -> list[RequestMember]:
     """Of Query and Scan."""
     compiled = compile_request(operation, body)
-    key = dict(_equalities(compiled.key_condition, compiled.values))
+    key = dict(equalities(compiled.key_condition, compiled.values))
     return [RequestMember(table_name(body["TableName"]), key, index_name=body.get("IndexName", ""))]
 
 
@@ -57,32 +54,14 @@ def transaction_items(operation: str, body: dict[str, Any]) -> list[RequestMembe
     return [_item(each["TableName"], each, writes=operation != "TransactGetItems") for each in actions]
 
 
-def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:
-    """Of the operations of PartiQL."""
-    return list(map(_statement, body.get("Statements") or body.get("TransactStatements") or [body]))
-
-
 def _item(table: str, request: dict[str, Any], *, writes: bool) -> RequestMember:
     return RequestMember(table_name(table), request.get("Item") or request["Key"], writes)
 
 
-def _statement(request: dict[str, Any]) -> RequestMember:
-    try:
-        parsed = parse(request["Statement"])
-        statement, values = parsed.statement, parsed.fill(request.get("Parameters"))
-    except ApiError:
-        return RequestMember("", {})  # a batch answers it with its own error
-    if isinstance(statement, Insert):
-        attributes = values[statement.item].get("M") or {}
-    else:
-        attributes = dict(_equalities((statement.select if isinstance(statement, Exists) else statement).where, values))
-    source = source_of(statement)
-    return RequestMember(table_name(source.table), attributes, not is_read(statement), source.index or "")
-
-
-def _equalities(
+def equalities(
     condition: tree.Condition | None, values: Sequence[AttributeValue]
 ) -> Iterator[tuple[str, AttributeValue]]:
+    """The attributes that the condition requires to have one value, with that value."""
     waiting = [condition]
     while waiting:
         node = waiting.pop()

@@ -12,7 +12,7 @@ import pytest
 from tests.chaos.harness.report import Report
 from tests.chaos.harness.trial import Trial
 from tests.chaos.harness.zoned_cluster import REGION, ZonedCluster, zone_of, zoned_cluster
-from trizone.launcher.composition import zones_of
+from trizone.cluster.ids import zones_of
 
 SEED = 20_265
 CUT_S = 3.0

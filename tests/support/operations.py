@@ -1,9 +1,10 @@
 """The router's operations by name."""
 
 from trizone.router.access.permissions import Arns
+from trizone.router.api import operations_by_name
 from trizone.router.apis.registry import APIS
 
-OPERATIONS = {each.name: each for api in APIS for each in api.operations()}
+OPERATIONS = operations_by_name(APIS)
 BUILT = sorted(name for name, each in OPERATIONS.items() if not each.api.prefix)
 """Those of DynamoDB and its streams."""
 TARGETS = sorted(

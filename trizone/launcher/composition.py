@@ -28,7 +28,6 @@ from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessReco
 from trizone.local.ports import HOST
 
 Leaders: TypeAlias = Literal["spread", "gathered"]
-ZONE_LETTERS = "abc"
 REPLACE_AFTER_S = 300.0
 """How long a storage node must be silent before its replicas are rebuilt on other nodes."""
 CORES_PER_NODE_TO_SPREAD = 2
@@ -63,11 +62,6 @@ class ProcessSpec:
     def name(self) -> str:
         """Its name, which is also that of its settings file and log."""
         return self.record.name
-
-
-def zones_of(region: str) -> list[str]:
-    """The region's zones: us-east-1a, us-east-1b, us-east-1c."""
-    return [region + letter for letter in ZONE_LETTERS]
 
 
 def node_names(cluster: ClusterFile) -> dict[str, str]:

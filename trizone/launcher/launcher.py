@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from trizone.client.operator_access import FOLDER
-from trizone.cluster.ids import cluster_id
+from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.runtime.image import START_VARIABLE
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks
@@ -34,7 +34,6 @@ from trizone.launcher.composition import (
     ports_wanted,
     with_settings,
     write_settings,
-    zones_of,
 )
 from trizone.launcher.console import ConsoleListener
 from trizone.launcher.greeting import Started, greeting

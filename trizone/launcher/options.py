@@ -10,10 +10,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from trizone.cluster.ids import ZONE_LETTERS
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.launcher.composition import REPLACE_AFTER_S, ZONE_LETTERS, Leaders, overridden
+from trizone.launcher.composition import REPLACE_AFTER_S, Leaders, overridden
 from trizone.launcher.console import check_installed
 from trizone.local.data_directory import Auth, DataDirectory
 from trizone.local.ports import HOST, resolve

@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Literal, Self
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.autoadmin.fault_controller import FaultController
@@ -19,7 +19,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
-from trizone.cluster.ids import cluster_id
+from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
@@ -30,14 +30,15 @@ from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, Rout
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
 from trizone.errors import CommandError
-from trizone.launcher.composition import zones_of
-from trizone.replicator.service import Replicator
 from trizone.router.access.credentials import KnownKey
 from trizone.router.admin.commands import AdminConnection, SplitPartition, ThrottleTable, follow_job
 from trizone.router.service import Router
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+
+if TYPE_CHECKING:
+    from trizone.replicator.service import Replicator
 
 PAUSE_S = 0.002
 CATALOG_S = 3.0
@@ -290,7 +291,7 @@ class Services:
             **{**self._storage_settings, **overrides},
         )
         transport = self._transport(stack)
-        router = Router(settings, transport, self._clock, self._random, known_keys=self._known_keys)
+        router = Router(settings, transport, self._clock, self._random, known_keys=self._known_keys, lazy=True)
         stack.push_async_callback(router.stop)
         await router.start(shared=False)
         return router
@@ -303,6 +304,8 @@ class Services:
         return (self._region, *(peer.partition("=")[0] for peer in peers))
 
     async def _start_replicator(self, stack: AsyncExitStack, overrides: dict[str, Any]) -> Replicator:
+        from trizone.replicator.service import Replicator
+
         settings = ReplicatorSettings(
             cluster_id=self._cluster_id,
             region=self._region,

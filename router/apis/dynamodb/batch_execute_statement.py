@@ -12,13 +12,14 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
-from trizone.dynamo.values import AttributeValue, dump
-from trizone.router.access.permissions import PARTIQL_ACTIONS, on_statements
+from trizone.dynamo.values import AttributeValue
+from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
 from trizone.router.api import OperationSpec
 from trizone.router.consumed import consumed
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.members import statement_items
+from trizone.router.items.statement_errors import statement_error
+from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of
 from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, write_of
 from trizone.router.partiql.parse import check_together, parse
@@ -29,20 +30,6 @@ from trizone.router.replies import failure
 from trizone.router.tables.table_lookup import own_table_name
 
 _NO_KEY = "Select statements within BatchExecuteStatement must specify the primary key in the where clause."
-
-# The error codes of batch members, by the error of the single call.
-_CODES = {
-    "ConditionalCheckFailedException": "ConditionalCheckFailed",
-    "DuplicateItemException": "DuplicateItem",
-    "ItemCollectionSizeLimitExceededException": "ItemCollectionSizeLimitExceeded",
-    "ProvisionedThroughputExceededException": "ProvisionedThroughputExceeded",
-    "RequestLimitExceeded": "RequestLimitExceeded",
-    "ResourceNotFoundException": "ResourceNotFound",
-    "ThrottlingException": "ThrottlingError",
-    "TransactionConflictException": "TransactionConflict",
-    "AccessDeniedException": "AccessDenied",
-    "ValidationException": "ValidationError",
-}
 
 
 @dataclass(slots=True)
@@ -192,13 +179,6 @@ def _item(member: _Member) -> bytes:
     if isinstance(member.statement, Select):
         return row_of(member.statement, member.reply.item.item)
     return member.reply.write.attributes
-
-
-def statement_error(error: ApiError) -> bytes:
-    """The `Error` of one statement, as JSON."""
-    code = _CODES.get(error.type, "InternalServerError")
-    item = b"" if error.item is None else b',"Item":' + dump(error.item)
-    return b'{"Code":%b,"Message":%b%b}' % (orjson.dumps(code), orjson.dumps(error.message), item)
 
 
 class _TableUnits:

@@ -6,11 +6,11 @@ from typing import Any
 
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
-from trizone.router.access.permissions import PARTIQL_ACTIONS, on_statement
+from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statement
 from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.members import statement_items
+from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import plan_read
 from trizone.router.items.statement_writes import EXISTS_ALONE, plan_write
 from trizone.router.items.tables import with_table

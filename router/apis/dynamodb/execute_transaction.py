@@ -11,13 +11,13 @@ from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canc
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
-from trizone.router.access.permissions import PARTIQL_ACTIONS, on_statements
+from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
 from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.transact_write_items import identity_of, payload_of
 from trizone.router.consumed import body_of
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.members import statement_items
+from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of
 from trizone.router.items.statement_writes import DUPLICATE, NO_CONDITION, NO_KEY, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid

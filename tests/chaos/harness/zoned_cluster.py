@@ -13,7 +13,7 @@ from tests.chaos.harness.real_cluster import RealCluster, free_port
 from tests.chaos.harness.relay import Relay
 from tests.chaos.harness.zones import HUB_ADDRESS, Zones, require_zones
 from tests.support.launching import Up
-from trizone.launcher.composition import zones_of
+from trizone.cluster.ids import zones_of
 from trizone.local.data_directory import DataDirectory
 
 REGION = "us-east-1"

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.launcher.composition import leaders_for, zones_of
+from trizone.cluster.ids import zones_of
+from trizone.launcher.composition import leaders_for
 from trizone.local.data_directory import ClusterFile
 
 

@@ -27,7 +27,7 @@ def test_an_unexpected_exception_is_noticed(monkeypatch: pytest.MonkeyPatch) -> 
     def broken(*_: object) -> None:
         raise ValueError
 
-    monkeypatch.setitem(DYNAMODB.specs, "ListTables", replace(DYNAMODB.specs["ListTables"], plan=broken))
+    monkeypatch.setitem(DYNAMODB.specs._values, "ListTables", replace(DYNAMODB.specs["ListTables"], plan=broken))
     number = targets.BUILT.index("ListTables")
     with pytest.raises(AssertionError):
         targets.json_request(bytes([number]) + b"{}")

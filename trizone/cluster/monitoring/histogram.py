@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from prometheus_client.core import HistogramMetricFamily
+if TYPE_CHECKING:
+    from prometheus_client.core import HistogramMetricFamily
+
 
 SECONDS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0)
 """Upper bounds for times, in seconds."""
@@ -33,6 +35,8 @@ class Histogram:
 
     def family(self, name: str, help: str) -> HistogramMetricFamily:  # noqa: A002
         """A metric family with only this histogram."""
+        from prometheus_client.core import HistogramMetricFamily
+
         family = HistogramMetricFamily(name, help)
         self.fill(family, ())
         return family

@@ -20,8 +20,6 @@ from hashlib import sha256
 from pathlib import Path
 
 import msgspec
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.text_files import TextError, decode_text
@@ -43,6 +41,8 @@ class Keyring:
     """The cluster's keys."""
 
     def __init__(self, keys: Sequence[bytes]) -> None:
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
         self._ciphers = [(sha256(key).digest()[:_TAG_BYTES], AESGCM(key)) for key in keys]
 
     def encrypt(self, secret: bytes, about: str, random: RandomSource) -> bytes:
@@ -53,6 +53,8 @@ class Keyring:
 
     def decrypt(self, encrypted: bytes, about: str) -> bytes:
         """Decrypt a secret. Raises SecretError."""
+        from cryptography.exceptions import InvalidTag
+
         if len(encrypted) < _HEAD_BYTES or encrypted[:1] != _VERSION:
             raise SecretError("An encrypted secret is damaged.")
         tag, nonce = encrypted[1 : 1 + _TAG_BYTES], encrypted[1 + _TAG_BYTES : _HEAD_BYTES]

@@ -5,34 +5,31 @@ A path's steps are attribute names, placeholders (`#n`) and list indexes. Parent
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Literal, TypeAlias
+
+import msgspec
 
 Section: TypeAlias = Literal["SET", "REMOVE", "ADD", "DELETE"]
 
 
-@dataclass(frozen=True, slots=True)
-class RawPath:
+class RawPath(msgspec.Struct, frozen=True):
     steps: tuple[str | int, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class RawValue:
+class RawValue(msgspec.Struct, frozen=True):
     """A value placeholder, with its colon."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class RawCall:
+class RawCall(msgspec.Struct, frozen=True):
     """A function call; in a condition it may stand for an operand or for a condition."""
 
     name: str
     arguments: tuple[RawOperand, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class RawArithmetic:
+class RawArithmetic(msgspec.Struct, frozen=True):
     operator: Literal["+", "-"]
     left: RawOperand
     right: RawOperand
@@ -41,34 +38,29 @@ class RawArithmetic:
 RawOperand: TypeAlias = RawPath | RawValue | RawCall | RawArithmetic
 
 
-@dataclass(frozen=True, slots=True)
-class RawLogical:
+class RawLogical(msgspec.Struct, frozen=True):
     operator: Literal["AND", "OR"]
     left: RawCondition
     right: RawCondition
 
 
-@dataclass(frozen=True, slots=True)
-class RawNot:
+class RawNot(msgspec.Struct, frozen=True):
     condition: RawCondition
 
 
-@dataclass(frozen=True, slots=True)
-class RawCompare:
+class RawCompare(msgspec.Struct, frozen=True):
     operator: Literal["=", "<>", "<", "<=", ">", ">="]
     left: RawOperand
     right: RawOperand
 
 
-@dataclass(frozen=True, slots=True)
-class RawBetween:
+class RawBetween(msgspec.Struct, frozen=True):
     operand: RawOperand
     low: RawOperand
     high: RawOperand
 
 
-@dataclass(frozen=True, slots=True)
-class RawIn:
+class RawIn(msgspec.Struct, frozen=True):
     operand: RawOperand
     choices: tuple[RawOperand, ...]
 
@@ -76,8 +68,7 @@ class RawIn:
 RawCondition: TypeAlias = RawLogical | RawNot | RawCompare | RawBetween | RawIn | RawCall
 
 
-@dataclass(frozen=True, slots=True)
-class RawAction:
+class RawAction(msgspec.Struct, frozen=True):
     """One action of an update; `operand` is None for REMOVE."""
 
     section: Section
@@ -85,8 +76,7 @@ class RawAction:
     operand: RawOperand | None
 
 
-@dataclass(frozen=True, slots=True)
-class RawUpdate:
+class RawUpdate(msgspec.Struct, frozen=True):
     """The actions in the order written, and the sections in the order written, with repetitions."""
 
     actions: tuple[RawAction, ...]

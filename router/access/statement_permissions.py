@@ -1,0 +1,108 @@
+"""The permissions that PartiQL statements need. The source is that of `permissions`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from collections.abc import Set as AbstractSet
+from functools import partial
+from typing import Any
+
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.expressions import tree
+from trizone.dynamo.table import Table
+from trizone.dynamo.values import AttributeValue
+from trizone.router.access.permissions import (
+    ATTRIBUTES,
+    FULL_TABLE_SCAN,
+    LEADING_KEYS,
+    RETURN_VALUES,
+    SELECT,
+    AccessRequest,
+    Arns,
+    equated,
+    in_order,
+    keys_of,
+    leading_keys,
+    return_values,
+    within,
+)
+from trizone.router.catalog import table_name
+from trizone.router.partiql.parse import Parsed, check_together, parse
+from trizone.router.partiql.planning import item_key, plan_select
+from trizone.router.partiql.statements import Delete, Exists, Insert, Select, Update, source_of
+
+PARTIQL_ACTIONS = ("PartiQLSelect", "PartiQLInsert", "PartiQLUpdate", "PartiQLDelete")
+
+
+def on_statement(_operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """PartiQL has an action for each kind of statement."""
+    yield _asked_by(body["Statement"], body, arns)
+
+
+def on_statements(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """One permission per statement."""
+    member = "TransactStatements" if operation == "ExecuteTransaction" else "Statements"
+    check_together(each["Statement"] for each in body[member])
+    for each in body[member]:
+        try:
+            ask = _asked_by(each["Statement"], each, arns)
+        except ApiError:
+            if member == "TransactStatements":
+                raise
+            continue  # the statement only gets an error and is not executed
+        if member == "TransactStatements":
+            ask = ask._replace(details=partial(within, "ExecuteTransaction", ask.details))
+        yield ask
+
+
+def _asked_by(text: str, body: dict[str, Any], arns: Arns) -> AccessRequest:
+    parsed = parse(text)
+    source = source_of(parsed.statement)
+    kind = "Select" if isinstance(parsed.statement, Exists) else type(parsed.statement).__name__
+    resource = arns.index(source.table, source.index)
+    details = partial(_statement_details, parsed, body)
+    return AccessRequest(f"dynamodb:PartiQL{kind}", resource, table_name(source.table), details)
+
+
+def _statement_details(
+    parsed: Parsed, body: Mapping[str, Any], table: Table | None, _wanted: AbstractSet[str]
+) -> dict[str, tuple[str, ...]]:
+    values = parsed.fill(body.get("Parameters"))
+    statement = parsed.statement
+    if isinstance(statement, Exists):
+        statement = statement.select
+    match statement:
+        case Select():
+            return _select_details(statement, values, table)
+        case Insert():
+            item = values[statement.item].get("M") or {}
+            details = {ATTRIBUTES: in_order(set(item)), RETURN_VALUES: return_values(body)}
+            if table is not None:
+                details[LEADING_KEYS] = leading_keys([item], table.keys)
+            return details
+        case Update() | Delete():
+            names = tree.attributes_of(statement.where, statement.update if isinstance(statement, Update) else None)
+            shown = {"ReturnValues": statement.returning, **_shown_on_failure(body)}
+            details = {ATTRIBUTES: in_order(names), RETURN_VALUES: return_values(shown)}
+            if table is not None and (found := item_key(statement.where, values, table.keys)) is not None:
+                details[LEADING_KEYS] = leading_keys([found[0]], table.keys)
+            return details
+
+
+def _shown_on_failure(body: Mapping[str, Any]) -> dict[str, Any]:
+    name = "ReturnValuesOnConditionCheckFailure"
+    return {name: body[name]} if name in body else {}
+
+
+def _select_details(statement: Select, values: list[AttributeValue], table: Table | None) -> dict[str, tuple[str, ...]]:
+    names = tree.attributes_of(statement.where, statement.projection)
+    selected = "ALL_ATTRIBUTES" if statement.projection is None else "SPECIFIC_ATTRIBUTES"
+    details = {ATTRIBUTES: in_order(names), SELECT: (selected,)}
+    if table is not None:
+        keys = keys_of(table, statement.source.index)
+        ranges = plan_select(statement, values, keys).ranges
+        details[FULL_TABLE_SCAN] = ("false" if ranges else "true",)
+        if ranges:
+            found = {text for each in ranges for text in equated(each, values, keys)}
+            details[LEADING_KEYS] = in_order(found)
+    return details

@@ -1,0 +1,30 @@
+"""Lists the items that PartiQL statements read or write, as `members` does for other requests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from trizone.dynamo.errors import ApiError
+from trizone.router.catalog import table_name
+from trizone.router.items.members import RequestMember, equalities
+from trizone.router.partiql.parse import parse
+from trizone.router.partiql.statements import Exists, Insert, is_read, source_of
+
+
+def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:
+    """Of the operations of PartiQL."""
+    return list(map(_statement, body.get("Statements") or body.get("TransactStatements") or [body]))
+
+
+def _statement(request: dict[str, Any]) -> RequestMember:
+    try:
+        parsed = parse(request["Statement"])
+        statement, values = parsed.statement, parsed.fill(request.get("Parameters"))
+    except ApiError:
+        return RequestMember("", {})  # a batch answers it with its own error
+    if isinstance(statement, Insert):
+        attributes = values[statement.item].get("M") or {}
+    else:
+        attributes = dict(equalities((statement.select if isinstance(statement, Exists) else statement).where, values))
+    source = source_of(statement)
+    return RequestMember(table_name(source.table), attributes, not is_read(statement), source.index or "")

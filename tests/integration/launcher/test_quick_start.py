@@ -1,0 +1,59 @@
+"""A user's first test imports only what it needs. A router in its own process imports nothing while it serves."""
+
+import json
+import os
+import subprocess
+import sys
+
+from tests.tidy.sources import ROOT
+
+HEAVY = (
+    *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client"),
+    *("trizone.cli", "trizone.formats.reader", "trizone.launcher.composition", "trizone.replicator"),
+    *("trizone.router.partiql", "trizone.router.transfers.export_job", "trizone.router.apis.dynamodb.update_table"),
+)
+FIRST_TEST = """
+import json, pathlib, sys
+from tests.integration.launcher.tables import create_table
+
+def test_first(trizone_client):
+    table, key = create_table(trizone_client), {"id": {"S": "a"}}
+    trizone_client.put_item(TableName=table, Item=key, ConditionExpression="attribute_not_exists(id)")
+    assert trizone_client.scan(TableName=table)["Count"] == 1
+    loaders = {name: type(getattr(module, "__loader__", None)).__name__ for name, module in sys.modules.items()}
+    pathlib.Path("loaders.json").write_text(json.dumps(loaders))
+    assert trizone_client.execute_statement(Statement=f'SELECT * FROM "{table}"')["Items"] == [key]
+"""
+ROUTER = """
+import asyncio, pkgutil, sys
+import trizone.router.__main__ as process
+from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
+
+async def make():
+    settings = process.RouterSettings(cluster_id="any", auto_admins=("admin:1",))
+    process.Router(settings, MemoryTransport(MemoryNetwork()), process.SystemClock(), process.SystemRandom())
+
+asyncio.run(make())
+modules = pkgutil.walk_packages(sys.modules["trizone.router"].__path__, "trizone.router.")
+print(*(name for name in ("prometheus_client.core", *(each.name for each in modules)) if name not in sys.modules))
+"""
+
+
+def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_cluster(tmp_path):
+    (tmp_path / "test_first.py").write_text(FIRST_TEST)
+    (tmp_path / "conftest.py").write_text("import trizone.errors\n")
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+    )
+    assert run.returncode == 0, run.stdout
+    loaders = json.loads((tmp_path / "loaders.json").read_text())
+    assert [name for name in HEAVY if name in loaders] == []
+    assert loaders["trizone.errors"] == loaders["trizone.router.service"] == "SourceFileLoader"
+
+
+def test_a_router_process_has_all_its_modules_before_it_serves():
+    assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []

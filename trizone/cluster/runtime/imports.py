@@ -1,0 +1,56 @@
+"""Keeps imports from slowing down the start of a cluster inside a test process.
+
+Such a cluster imports a feature when it is first used: through a `LazyMapping`, or inside the function that needs it.
+A service in its own process loads all of that before it serves.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
+
+
+class LazyMapping(Mapping[_Key, _Value]):
+    """Its keys are known at once. `load` gives a key's value, never None, when that is first needed."""
+
+    def __init__(self, keys: Iterable[_Key], load: Callable[[_Key], _Value]) -> None:
+        self._values: dict[_Key, _Value | None] = dict.fromkeys(keys)
+        self._load = load
+
+    def __getitem__(self, key: _Key) -> _Value:
+        if (value := self._values[key]) is None:
+            value = self._values[key] = self._load(key)
+        return value
+
+    def get(self, key: _Key, default: Any = None) -> Any:
+        """Unlike the inherited method, it does not hide a KeyError of `load`."""
+        return self._values.get(key) or (self[key] if key in self._values else default)
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._values
+
+    def __iter__(self) -> Iterator[_Key]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+
+@contextmanager
+def without_garbage_collection() -> Iterator[None]:
+    """For a large import. Its objects all stay, and looking for garbage among them takes a quarter of its time."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if not gc.get_freeze_count():  # moves them to the oldest generation unexamined, unless it would thaw others
+            gc.freeze()
+            gc.unfreeze()
+        if was_enabled:
+            gc.enable()
