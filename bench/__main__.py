@@ -7,7 +7,6 @@ Starts a cluster of its own, or measures one that runs: --url URL --pids 1,2,3. 
 from __future__ import annotations
 
 import argparse
-import signal
 import sys
 import uuid
 from collections.abc import Iterable, Sequence
@@ -19,8 +18,8 @@ from bench import growth, lag, rebuild
 from bench.expressions import EXPRESSIONS
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, for_seconds, run
-from bench.harness.requests import WORKLOADS, Make, Requests
-from bench.harness.server import cpu_by_process, started_cluster
+from bench.harness.requests import WORKLOADS, Requests
+from bench.harness.server import cpu_by_process, exiting_on_sigterm, started_cluster
 from bench.transactions import TRANSACTIONS
 
 LOAD_CONNECTIONS = 16
@@ -30,10 +29,10 @@ ALL = WORKLOADS | EXPRESSIONS | TRANSACTIONS
 
 
 async def measure(
-    requests: Requests, workload: str, connections: int, seconds: float, pids: list[int], make: Make | None = None
+    requests: Requests, workload: str, connections: int, seconds: float, pids: list[int]
 ) -> tuple[Measured, list[float]]:
     """Warm up, then run one workload. Also returns each process's CPU seconds."""
-    stream = requests.workload(workload, make or ALL[workload])
+    stream = requests.workload(workload, ALL[workload])
     await run(requests.endpoint, for_seconds(stream, WARM_UP_S), connections)
     before = cpu_by_process(pids)
     measured = await run(requests.endpoint, for_seconds(stream, seconds), connections)
@@ -79,9 +78,9 @@ def measure_rebuild(megabytes: int, seconds: float) -> None:
         uvloop.run(rebuild.rebuild(requests, data, megabytes, seconds))
 
 
+@exiting_on_sigterm()
 def main() -> None:
     """Read the options and measure."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves no cluster behind
     parser = argparse.ArgumentParser(prog="make bench", description=__doc__)
     parser.add_argument("--url", help="measure a cluster that runs already")
     parser.add_argument("--pids", default="", help="its processes, for the CPU per request: 1,2,3")

@@ -12,7 +12,6 @@ import json
 import re
 import resource
 import shlex
-import signal
 import statistics
 import subprocess
 import sys
@@ -28,7 +27,7 @@ import uvloop
 
 from bench.harness.flood import Flooded, drained_rate, flood, probe
 from bench.harness.overload_kinds import FILLING, KINDS, load_tables, other_get, requests_of
-from bench.harness.server import started_cluster
+from bench.harness.server import exiting_on_sigterm, started_cluster
 from bench.pairs import checked_out
 
 LEVEL_MIN = 0.8
@@ -170,9 +169,9 @@ def _measure(kind: str, options: argparse.Namespace) -> bool:
     return not missed
 
 
+@exiting_on_sigterm()
 def main() -> None:
     """Read the options, measure, and print a few lines for each kind."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves no cluster behind
     parser = argparse.ArgumentParser(prog="python -m bench.overload", description=__doc__)
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--connections", nargs="+", type=int, default=[16, 128, 1000])

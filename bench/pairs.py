@@ -10,7 +10,6 @@ import argparse
 import math
 import random
 import shlex
-import signal
 import statistics
 import subprocess
 import sys
@@ -22,11 +21,11 @@ from pathlib import Path
 
 import uvloop
 
-from bench.comparison import COMPARISON
+from bench.comparison import COMPARISON, indexed_puts
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, for_seconds, run
 from bench.harness.requests import ITEMS, QUERY_PARTITIONS, Requests, create_table, key_of
-from bench.harness.server import cpu_seconds, started_cluster
+from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 
 ROOT = Path(__file__).resolve().parents[1]
 WARM_UP_S = 0.3
@@ -63,6 +62,7 @@ WORKLOADS = {
     "index-query": _query_index,
     "index-put": COMPARISON["put 1 KB"],
 }
+TWO_INDEXES = "two-indexes-put"
 
 
 def median_interval(values: Sequence[float]) -> tuple[float, float]:
@@ -78,11 +78,17 @@ class Side:
 
     def __init__(self, endpoint: str, pids: list[int], names: Sequence[str], connections: int) -> None:
         self._endpoint, self._pids, self._connections = endpoint, pids, connections
-        tables = {name: Requests(endpoint, "indexed" if name.startswith("index") else "plain") for name in names}
+        tables = {
+            name: Requests(endpoint, "indexed" if name.startswith("index") else "plain")
+            for name in names
+            if name in WORKLOADS
+        }
         for made in dict.fromkeys(tables.values()):
             prepare(endpoint, made.table, **({"GlobalSecondaryIndexes": [INDEX]} if made.table == "indexed" else {}))
             uvloop.run(run(endpoint, all_of(made.loading()), 64))
         self._requests = {name: made.workload(name, WORKLOADS[name]) for name, made in tables.items()}
+        if TWO_INDEXES in names:
+            self._requests[TWO_INDEXES] = indexed_puts(endpoint, "two-indexes")
 
     def measure(self, name: str, seconds: float) -> tuple[float, float]:
         """Requests a second, and CPU seconds a request."""
@@ -90,6 +96,8 @@ class Side:
         measured = uvloop.run(run(self._endpoint, for_seconds(self._requests[name], seconds), self._connections))
         if measured.errors and name != "transaction":  # transactions conflict
             sys.exit(f"{measured.errors} requests of the workload {name} failed.")
+        if "index" in name:
+            settle(self._pids)
         answers = len(measured.latencies)
         return answers / measured.seconds, (cpu_seconds(self._pids) - before) / answers
 
@@ -128,12 +136,14 @@ def checked_out(commit: str, folder: Path, parser: argparse.ArgumentParser) -> P
     return folder
 
 
+@exiting_on_sigterm()
 def main() -> None:
     """Read the options, measure, and print a line for each workload."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves no cluster behind
     parser = argparse.ArgumentParser(prog="python -m bench.pairs", description=__doc__)
     parser.add_argument("commit")
-    parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=["get", "query", "put", "batch"])
+    parser.add_argument(
+        "--workloads", nargs="+", choices=[*WORKLOADS, TWO_INDEXES], default=["get", "query", "put", "batch"]
+    )
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
     parser.add_argument("--connections", type=int, default=64, help="(64)")
@@ -144,12 +154,12 @@ def main() -> None:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="trizone-pairs-") as folder:
         pairs = list(_pairs(checked_out(options.commit, Path(folder), parser), options))
-    print(f"{'new / old':12} {'requests a second':24} {'CPU a request':24} old µs  new µs")
+    print(f"{'new / old':15} {'requests a second':24} {'CPU a request':24} old µs  new µs")
     for name in options.workloads:
         _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)
         costs = [after / before for before, after in zip(old, new, strict=True)]
         medians = f"{1e6 * statistics.median(old):6.0f}  {1e6 * statistics.median(new):6.0f}"
-        print(f"{name:12} {_summary(rates):24} {_summary(costs):24} {medians}")
+        print(f"{name:15} {_summary(rates):24} {_summary(costs):24} {medians}")
 
 
 if __name__ == "__main__":

@@ -1,231 +1,183 @@
 """`make bench-peers`: Trizone beside other servers of DynamoDB's API, in turns, on this machine.
 
-Installs the peers into a folder of their own, starts each, and for every workload measures one after the other. Writes
-a table and a plot. All peers are single processes that keep one copy; only roto's durable mode syncs before it answers.
+The parts: `application` is one application test through boto3, `pytest` the same test with our fixture and with moto's
+mock, `rates` are requests a second, and `partitions` compares 100 partitions with one. Each writes its own files.
 """
 
 from __future__ import annotations
 
 import argparse
-import datetime
-import json
-import os
-import platform
-import shlex
-import signal
-import socket
-import subprocess
-import sys
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import NamedTuple
 
+import boto3
 import uvloop
 
-from bench.__main__ import LOAD_CONNECTIONS, measure
-from bench.comparison import COMPARISON
+from bench.__main__ import LOAD_CONNECTIONS
+from bench.application import application_test
+from bench.comparison import COMPARISON, indexed_puts
 from bench.harness.calls import prepare
-from bench.harness.load import Measured, all_of, run
+from bench.harness.load import all_of, for_seconds, run
+from bench.harness.peer_servers import PEERS, install, install_moto, started
+from bench.harness.pytest_runs import SUITES, pytest_milliseconds
 from bench.harness.requests import Requests
-from bench.harness.server import started_cluster
+from bench.harness.results import Results
+from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 
-FOLDER = Path(".peers")
-START_S = 30.0
-PYTHON_PACKAGES = ("ministack==1.5.33", "roto-aws==0.10.1")
-NODE_PACKAGES = ("dynalite@4.0.0",)
 OURS = "trizone"
+INDEXED = "put, two indexes"
+APPLICATION_PEERS = ("dynalite memory", "roto memory", "roto durable")
+TESTS_PER_ROUND = 10
+FURTHER_TESTS = 20
+PAUSE_S = 0.05
+"""Lets a server finish deleting a table before the next one's turn."""
+WARM_UP_S = 0.3
 
 
-@dataclass(frozen=True)
-class Peer:
-    """A server that is compared. `{port}` and `{data}` are filled into its command."""
-
-    name: str
-    note: str
-    command: tuple[str, ...]
-    environment: tuple[tuple[str, str], ...] = ()
-
-
-_DYNALITE = ("node", f"{FOLDER}/node_modules/dynalite/cli.js", "--host", "127.0.0.1", "--port", "{port}")
-PEERS = (
-    Peer("dynalite memory", "in memory", _DYNALITE),
-    Peer("dynalite disk", "on disk, not synced", (*_DYNALITE, "--path", "{data}")),
-    Peer("roto memory", "in memory", (f"{FOLDER}/venv/bin/roto-server", "--port", "{port}", "--ephemeral")),
-    Peer(
-        "roto durable",
-        "synced before each answer",
-        (f"{FOLDER}/venv/bin/roto-server", "--port", "{port}", "--durable", "--data-dir", "{data}"),
-    ),
-    Peer(
-        "ministack",
-        "in memory",
-        (f"{FOLDER}/venv/bin/ministack",),
-        (("BIND_HOST", "127.0.0.1"), ("GATEWAY_PORT", "{port}"), ("IOT_MTLS_ENABLED", "0"), ("LOG_LEVEL", "WARNING")),
-    ),
-)
-
-
-@dataclass(frozen=True)
-class Cell:
-    """One measurement. Latencies in milliseconds, CPU in microseconds a request; a peer may not know an operation."""
-
-    server: str
-    workload: str
-    connections: int
-    requests_per_second: float
-    p50: float
-    p99: float
-    cpu: float
-    errors: int
-
-
-def install() -> None:
-    """Install the missing peers."""
-    python = FOLDER / "venv"
-    if not (python / "bin" / "roto-server").exists():
-        subprocess.run([sys.executable, "-m", "venv", str(python)], check=True)
-        subprocess.run([str(python / "bin" / "pip"), "install", "-q", *PYTHON_PACKAGES], check=True)
-    if not (FOLDER / "node_modules" / "dynalite").exists():
-        subprocess.run(["npm", "install", "--silent", "--prefix", str(FOLDER), *NODE_PACKAGES], check=True)
+class Server(NamedTuple):
+    endpoint: str
+    pids: list[int]
 
 
 @contextmanager
-def started(peer: Peer, data: Path) -> Iterator[tuple[str, list[int]]]:
-    """A peer that runs: its endpoint and process id."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        filled = {"port": probe.getsockname()[1], "data": data}
-    environment = {**os.environ, **{name: value.format(**filled) for name, value in peer.environment}}
-    command = [part.format(**filled) for part in peer.command]
-    with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            _await(int(filled["port"]), peer.name)
-            yield f"http://127.0.0.1:{filled['port']}", [process.pid]
-        finally:
-            process.terminate()
-
-
-def _await(port: int, name: str) -> None:
-    deadline = time.monotonic() + START_S
-    while True:
-        try:
-            socket.create_connection(("127.0.0.1", port), 1).close()
-        except OSError:
-            if time.monotonic() > deadline:
-                sys.exit(f"{name} did not start within {START_S:g} s.")
-            time.sleep(0.1)
-        else:
-            return
-
-
-async def compare(
-    servers: dict[str, tuple[str, list[int]]], connections: int, seconds: float, rounds: int
-) -> list[Cell]:
-    """Every workload on every server, the servers in turns; of several rounds the one with the median rate counts."""
-    made = {}
-    for name, (endpoint, _) in servers.items():
-        made[name] = Requests(endpoint, f"bench-{uuid.uuid4()}")
-        prepare(endpoint, made[name].table)
-        await run(endpoint, all_of(made[name].loading()), LOAD_CONNECTIONS)
-    cells = []
-    for workload, make in COMPARISON.items():
-        found: dict[str, list[Cell]] = {name: [] for name in servers}
-        for _ in range(rounds):
-            for name, (_, pids) in servers.items():
-                measured, cpu = await measure(made[name], workload, connections, seconds, pids, make)
-                found[name].append(cell(name, workload, connections, measured, sum(cpu)))
-        for name, measurements in found.items():
-            cells.append(sorted(measurements, key=lambda each: each.requests_per_second)[rounds // 2])
-            print(f"{workload:14} {name:16} {cells[-1].requests_per_second:9,.0f} /s", flush=True)
-    return cells
-
-
-def cell(server: str, workload: str, connections: int, measured: Measured, cpu: float) -> Cell:
-    """Summarize one measurement. `cpu` is in seconds."""
-    answers = len(measured.latencies)
-    return Cell(
-        server,
-        workload,
-        connections,
-        round(answers / measured.seconds, 1),
-        round(1e3 * measured.percentile(0.5), 2),
-        round(1e3 * measured.percentile(0.99), 2),
-        round(1e6 * cpu / answers, 1) if answers else 0.0,
-        measured.errors,
-    )
-
-
-def table(cells: list[Cell]) -> str:
-    """A Markdown table of requests per second, with Trizone's ratio to the best peer."""
-    servers = list(dict.fromkeys(cell.server for cell in cells))
-    found = {(cell.server, cell.workload): cell for cell in cells}
-    lines = [f"| workload | {' | '.join(servers)} | ours / best peer |", "|---|" + "--:|" * (len(servers) + 1)]
-    for workload in dict.fromkeys(cell.workload for cell in cells):
-        rates = {server: found[server, workload].requests_per_second for server in servers}
-        best = max((rate for server, rate in rates.items() if server != OURS), default=0.0)
-        shown = [f"{rate:,.0f}" if rate else "–" for rate in rates.values()]
-        lines.append(f"| {workload} | {' | '.join(shown)} | {rates[OURS] / best:.2f} |" if best else f"| {workload} |")
-    return "\n".join(lines) + "\n"
-
-
-def plot(cells: list[Cell]) -> str:
-    """An SVG bar chart of each workload's rates, relative to the highest."""
-    servers = list(dict.fromkeys(cell.server for cell in cells))
-    colors = ("#d62728", "#1f77b4", "#aec7e8", "#2ca02c", "#98df8a", "#9467bd", "#8c564b")
-    bars, y = [], 30
-    for workload in dict.fromkeys(cell.workload for cell in cells):
-        rates = {cell.server: cell.requests_per_second for cell in cells if cell.workload == workload}
-        largest = max(rates.values()) or 1.0
-        bars.append(f'<text x="5" y="{y + 10}" font-weight="bold">{workload}</text>')
-        for number, server in enumerate(servers):
-            y += 14
-            width = 380 * rates[server] / largest
-            bars.append(f'<text x="15" y="{y + 10}">{server}</text>')
-            bars.append(f'<rect x="125" y="{y + 1}" width="{width:.1f}" height="11" fill="{colors[number % 7]}"/>')
-            bars.append(f'<text x="{130 + width:.1f}" y="{y + 10}">{rates[server]:,.0f}</text>')
-        y += 24
-    size = f'width="580" height="{y + 10}" font-family="sans-serif" font-size="10"'
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size}>'
-    return "\n".join((head, '<text x="5" y="15" font-size="13">requests per second</text>', *bars, "</svg>", ""))
-
-
-def write(cells: list[Cell], path: Path) -> None:
-    """The figures with date, machine and command, the table and the plot."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    about = {
-        "date": datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
-        "machine": f"{platform.machine()}, {os.cpu_count()} cores, {platform.system()} {platform.release()}",
-        "command": f'make bench-peers ARGS="{shlex.join(sys.argv[1:])}"',
-        "cells": [asdict(cell) for cell in cells],
-    }
-    path.with_suffix(".json").write_text(json.dumps(about, indent=1) + "\n")
-    path.with_suffix(".md").write_text(f"{about['date']}, {about['machine']},\n`{about['command']}`\n\n{table(cells)}")
-    path.with_suffix(".svg").write_text(plot(cells))
-
-
-def main() -> None:
-    """Install, start, measure, write."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
-    parser.add_argument("--connections", type=int, default=64, help="(64)")
-    parser.add_argument("--seconds", type=float, default=2.0, help="per measurement (2)")
-    parser.add_argument("--rounds", type=int, default=3, help="of which the one in the middle counts (3)")
-    parser.add_argument("--peers", default=",".join(peer.name for peer in PEERS), help="which ones (all)")
-    parser.add_argument("--out", type=Path, default=Path("bench/results/peers"), help="files to write, without ending")
-    options = parser.parse_args()
-    install()
-    wanted = [peer for peer in PEERS if peer.name in options.peers.split(",")]
+def running(clusters: Mapping[str, Sequence[str]], peers: Sequence[str] = ()) -> Iterator[dict[str, Server]]:
+    """Clusters with these flags of `trizone up`, and peers, by name."""
+    if peers:
+        install()
     with ExitStack() as stack:
-        endpoint, pids, data = stack.enter_context(started_cluster([]))
-        servers = {OURS: (endpoint.rstrip("/"), pids)}
-        for peer in wanted:
-            servers[peer.name] = stack.enter_context(started(peer, data.parent / peer.name.replace(" ", "-")))
-        cells = uvloop.run(compare(servers, options.connections, options.seconds, options.rounds))
-    write(cells, options.out)
-    print(table(cells))
+        servers = {}
+        for name, flags in clusters.items():
+            endpoint, pids, data = stack.enter_context(started_cluster(flags))
+            servers[name] = Server(endpoint.rstrip("/"), pids)
+        for peer in PEERS:
+            if peer.name in peers:
+                folder = data.parent / peer.name.replace(" ", "-")
+                servers[peer.name] = Server(*stack.enter_context(started(peer, folder)))
+        yield servers
+
+
+def application(options: argparse.Namespace) -> Results:
+    """The application test by phase. Each server's first test is not counted."""
+    clusters = {OURS: [], f"{OURS} ephemeral": ["--ephemeral"]}
+    results = Results("milliseconds", tuple(clusters))
+    session = boto3.Session("any", "any", region_name="us-east-1")
+    with running(clusters, [name for name in options.peers if name in APPLICATION_PEERS]) as servers:
+        clients = {name: session.client("dynamodb", endpoint_url=each.endpoint) for name, each in servers.items()}
+        for client in clients.values():
+            application_test(client)
+        for _ in range(options.rounds * TESTS_PER_ROUND):
+            for name, client in clients.items():
+                time.sleep(PAUSE_S)
+                results.add(name, application_test(client))
+    return results
+
+
+def pytest_runs(options: argparse.Namespace) -> Results:
+    """A run of one test, with all imports, and what each further test adds. A run before them writes the bytecode."""
+    results, packages = Results("milliseconds", (OURS,)), install_moto()
+    for suite in SUITES:
+        pytest_milliseconds(suite, 1, packages)
+    for _ in range(options.rounds):
+        one = {suite: pytest_milliseconds(suite, 1, packages) for suite in SUITES}
+        for suite, first in one.items():
+            further = pytest_milliseconds(suite, 1 + FURTHER_TESTS, packages) - first
+            results.add(suite, {"first test": first, "each further test": further / FURTHER_TESTS})
+    return results
+
+
+def rates(options: argparse.Namespace) -> Results:
+    """Every workload on every server."""
+    results = Results("requests a second", (OURS,))
+    with running({OURS: []}, options.peers) as servers:
+        compare(results, servers, options.workloads, options)
+    return results
+
+
+def partitions(options: argparse.Namespace) -> Results:
+    """Puts and gets on a table of 100 partitions, and on a table of one."""
+    counts = {"100 partitions": 100, "1 partition": 1}
+    results = Results("requests a second", ("100 partitions",))
+    with running({name: ["--set", f"partitions_per_table={count}"] for name, count in counts.items()}) as servers:
+        compare(results, servers, ("put 1 KB", "get strong"), options)
+    return results
+
+
+def compare(
+    results: Results, servers: Mapping[str, Server], workloads: Sequence[str], options: argparse.Namespace
+) -> None:
+    """Load a table on each server, and add the rates of the workloads to `results`."""
+    tables = {name: Requests(server.endpoint, f"bench-{uuid.uuid4()}") for name, server in servers.items()}
+    for made in tables.values():
+        prepare(made.endpoint, made.table)
+        uvloop.run(run(made.endpoint, all_of(made.loading()), LOAD_CONNECTIONS))
+    for workload in workloads:
+        turns = {workload: options.connections}
+        if workload == INDEXED:
+            requests = {name: indexed_puts(made.endpoint, f"{made.table}-indexed") for name, made in tables.items()}
+            turns[f"{workload}, 1 connection"] = 1
+        else:
+            requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
+        for row, connections in turns.items():
+            print(f"measuring {row}", flush=True)
+            for _ in range(options.rounds):
+                for name, server in servers.items():
+                    rate, details = _measure(server, requests[name], connections, options.seconds)
+                    results.add(name, {row: rate})
+                    results.details.append({"workload": row, "server": name, **details})
+
+
+def _measure(
+    server: Server, requests: Iterator[bytes], connections: int, seconds: float
+) -> tuple[float, dict[str, float]]:
+    """Successful requests a second, and the other figures of the measurement."""
+    uvloop.run(run(server.endpoint, for_seconds(requests, WARM_UP_S), connections))
+    before = cpu_seconds(server.pids)
+    measured = uvloop.run(run(server.endpoint, for_seconds(requests, seconds), connections))
+    settling = settle(server.pids)
+    answers = len(measured.latencies)
+    return answers / measured.seconds, {
+        "connections": connections,
+        "p50_ms": round(1e3 * measured.percentile(0.5), 2),
+        "p99_ms": round(1e3 * measured.percentile(0.99), 2),
+        "cpu_us": round(1e6 * (cpu_seconds(server.pids) - before) / answers, 1) if answers else 0.0,
+        "errors": measured.errors,
+        "settle_s": round(settling, 1),
+    }
+
+
+PARTS = {"application": application, "pytest": pytest_runs, "rates": rates, "partitions": partitions}
+
+
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
+    peers, workloads = [peer.name for peer in PEERS], [*COMPARISON, INDEXED]
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS), help="(all)")
+    parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="of the rates (all)")
+    parser.add_argument("--peers", type=lambda text: text.split(","), default=peers, help=f"({','.join(peers)})")
+    parser.add_argument("--connections", type=int, default=64, help="(64)")
+    parser.add_argument("--seconds", type=float, default=1.0, help="per measurement of a rate (1)")
+    parser.add_argument("--rounds", type=int, default=3, help=f"{TESTS_PER_ROUND} application tests are one round (3)")
+    parser.add_argument("--out", default="bench/results/peers", help="how the names of the files start")
+    options = parser.parse_args()
+    if unknown := set(options.peers) - set(peers):
+        parser.error(f"there is no peer {min(unknown)!r}; the peers are {', '.join(peers)}")
+    if min(options.rounds, options.connections, options.seconds) <= 0:
+        parser.error("--rounds, --connections and --seconds must be above 0")
+    return options
+
+
+@exiting_on_sigterm()
+def main() -> None:
+    """Measure each part, and write its files."""
+    options = _arguments()
+    for part in options.parts:
+        results = PARTS[part](options)
+        results.write(Path(options.out if part == "rates" else f"{options.out}-{part}"))
+        print(f"\n{part}: {results.tables()}", flush=True)
 
 
 if __name__ == "__main__":

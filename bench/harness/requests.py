@@ -98,10 +98,12 @@ class Requests:
                 items.append(_item(key, QUERY_ITEM_BYTES, dice.randbytes))
         return [self._bytes("PutItem", Item=item) for item in items]
 
-    def workload(self, name: str, make: Callable[[Requests, random.Random], bytes]) -> Iterator[bytes]:
-        """The requests of a workload, without end."""
+    def workload(
+        self, name: str, make: Callable[[Requests, random.Random], bytes], variety: int = 1
+    ) -> Iterator[bytes]:
+        """The requests of a workload, without end. They repeat after `variety` times `PREPARED`."""
         dice = random.Random(f"{self.seed} {name}")
-        prepared = [make(self, dice) for _ in range(PREPARED)]
+        prepared = [make(self, dice) for _ in range(variety * PREPARED)]
         return with_new_tokens(cycle(prepared)) if TOKEN.encode() in prepared[0] else cycle(prepared)
 
     def _put(self, dice: random.Random) -> bytes:

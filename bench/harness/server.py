@@ -8,11 +8,27 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import urlsplit
+
+from trizone.local.discovery import find_directory
+from trizone.local.ports import HOST
 
 READY = "Trizone is ready at "
+IDLE_S, IDLE_CORES, SETTLE_S = 0.1, 0.25, 20.0
+
+
+@contextmanager
+def exiting_on_sigterm() -> Iterator[None]:
+    """SIGTERM unwinds the stack, so that it leaves no cluster behind. Also a decorator."""
+    before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
 
 
 @contextmanager
@@ -23,15 +39,19 @@ def running_cluster(
 
     `source`: the folder of another version of Trizone.
     """
-    command = [sys.executable, "-m", "trizone", "up", "--port", "0", "--data", str(data), *arguments]
+    command = [sys.executable, "-m", "trizone", "up", "--port", "0", *arguments]
+    command += [] if "--ephemeral" in arguments else ["--data", str(data)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=source) as up:
         try:
             assert up.stdout is not None
             line = next((line for line in up.stdout if line.startswith(READY)), None)
             if line is None:
                 sys.exit("The cluster did not start.")
+            endpoint = line.removeprefix(READY).split()[0]
+            if "--ephemeral" in arguments:
+                data = find_directory(HOST, urlsplit(endpoint).port or 0) or data
             run = json.loads((data / "run.json").read_text())
-            yield line.removeprefix(READY).split()[0], [process["pid"] for process in run["processes"]]
+            yield endpoint, [process["pid"] for process in run["processes"]]
         finally:
             up.send_signal(signal.SIGINT)
 
@@ -48,6 +68,17 @@ def started_cluster(arguments: Sequence[str], source: Path | None = None) -> Ite
 def cpu_seconds(pids: Iterable[int]) -> float:
     """User and system time that these processes have used so far."""
     return sum(cpu_by_process(pids))
+
+
+def settle(pids: Sequence[int]) -> float:
+    """Wait until the processes have done what a load left behind, such as index updates. The seconds that took."""
+    began = time.monotonic()
+    while (waited := time.monotonic() - began) < SETTLE_S:
+        before = cpu_seconds(pids)
+        time.sleep(IDLE_S)
+        if cpu_seconds(pids) - before < IDLE_CORES * IDLE_S:
+            break
+    return waited
 
 
 def cpu_by_process(pids: Iterable[int]) -> list[float]:

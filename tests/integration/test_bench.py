@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import signal
+import sys
+from argparse import Namespace
+from collections import Counter
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
@@ -11,13 +16,17 @@ from xml.etree import ElementTree
 import pytest
 
 from bench.__main__ import ALL, bench
-from bench.comparison import COMPARISON
+from bench.application import application_test
+from bench.comparison import COMPARISON, INDEX_KEYS
 from bench.expressions import EXPRESSIONS
 from bench.harness import requests
+from bench.harness.calls import call
 from bench.harness.load import Measured, all_of, run
+from bench.harness.pytest_runs import pytest_milliseconds
 from bench.harness.requests import WORKLOADS, http_request
+from bench.harness.results import Results
 from bench.lag import row
-from bench.peers import OURS, Cell, plot, table, write
+from bench.peers import INDEXED, compare, running
 from bench.transactions import TRANSACTIONS
 
 
@@ -75,17 +84,64 @@ def test_percentiles() -> None:
     assert Measured().percentile(0.5) == 0.0
 
 
-def test_a_comparison_is_written_as_table_plot_and_figures(tmp_path: Path) -> None:
-    cells = [
-        Cell(OURS, "put 1 KB", 64, 3_000.0, 1.0, 2.0, 300.0, 0),
-        Cell("another", "put 1 KB", 64, 2_000.0, 1.0, 2.0, 300.0, 0),
-        Cell(OURS, "transact 2", 64, 500.0, 1.0, 2.0, 300.0, 0),
-        Cell("another", "transact 2", 64, 0.0, 0.0, 0.0, 0.0, 9),
-    ]
-    assert "| put 1 KB | 3,000 | 2,000 | 1.50 |" in table(cells)
-    write(cells, tmp_path / "peers")
-    assert len(json.loads((tmp_path / "peers.json").read_text())["cells"]) == 4
-    assert (tmp_path / "peers.md").read_text().endswith(table(cells))
-    drawn = ElementTree.fromstring(plot(cells))
+def test_a_comparison_is_written_as_tables_plot_and_figures(tmp_path: Path) -> None:
+    results = Results("requests a second", ("ours",))
+    for ours, another in ((3_000, 2_000), (2_000, 2_000), (9_000, 1_000)):
+        results.add("ours", {"put": ours, "transaction": 50})
+        results.add("another", {"put": another, "transaction": 0})
+    results.write(tmp_path / "peers")
+    lines = (tmp_path / "peers.md").read_text().splitlines()
+    assert "| put | 3,000 (2,000 to 9,000) | 2,000 (1,000 to 2,000) |" in lines
+    assert "| transaction | 50.0 (50.0 to 50.0) | – |" in lines
+    assert lines[-4] == "| ratio of requests a second | ours / another |"
+    assert lines[-2:] == ["| put | 1.50 (1.00 to 9.00) |", "| transaction | – |"]
+    assert json.loads((tmp_path / "peers.json").read_text())["rounds"]["put"]["ours"] == [3_000, 2_000, 9_000]
+    drawn = ElementTree.parse(tmp_path / "peers.svg")
     widths = [float(bar.get("width", "")) for bar in drawn.iter("{http://www.w3.org/2000/svg}rect")]
     assert widths[1] / widths[0] == pytest.approx(2 / 3, abs=0.01)
+
+
+def test_the_spread_of_many_rounds_is_their_quartiles() -> None:
+    results = Results("milliseconds", ("ours",))
+    for number in range(1, 12):
+        results.add("ours", {"test": 100 * number})
+    assert "| test | 600 (300 to 900) |" in results.tables()
+
+
+def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_client: Any) -> None:
+    sent: Counter[str] = Counter()
+    trizone_client.meta.events.register("before-call.dynamodb", lambda model, **_: sent.update([model.name]))
+    spent = application_test(trizone_client)
+    assert spent.pop("whole test") == pytest.approx(sum(spent.values()))
+    assert sum(sent[name] for name in ("BatchWriteItem", "PutItem", "UpdateItem", "DeleteItem")) == 18
+    assert sum(sent[name] for name in ("GetItem", "Query", "Scan")) == 16
+    assert trizone_client.list_tables()["TableNames"] == []
+
+
+def test_a_run_of_pytest_is_timed(tmp_path: Path) -> None:
+    assert pytest_milliseconds("trizone", 1, tmp_path) > 0
+
+
+def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "ITEMS", 20)
+    monkeypatch.setattr(requests, "QUERY_PARTITIONS", 1)
+    monkeypatch.setattr(requests, "PREPARED", 10)
+    monkeypatch.setattr("bench.peers.WARM_UP_S", 0.01)
+    results = Results("requests a second", ("ours",))
+    with running({"ours": ["--ephemeral"]}) as servers:
+        compare(results, servers, [INDEXED], Namespace(connections=4, rounds=1, seconds=0.1))
+        endpoint = servers["ours"].endpoint
+        table = max(call(endpoint, "ListTables", {})["TableNames"])
+        counts = [call(endpoint, "Scan", {"TableName": table, "IndexName": name})["Count"] for name in INDEX_KEYS]
+        assert counts == [call(endpoint, "Scan", {"TableName": table, "ConsistentRead": True})["Count"]] * 2
+    assert [(each["connections"], each["errors"]) for each in results.details] == [(4, 0), (1, 0)]
+    assert all(found["ours"][0] > 0 for found in results.rounds.values())
+
+
+@pytest.mark.parametrize("program", ["__main__", "overload", "pairs", "peers"])
+def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "argv", ["bench", "--help"])
+    before = signal.getsignal(signal.SIGTERM)
+    with pytest.raises(SystemExit):
+        import_module(f"bench.{program}").main()
+    assert signal.getsignal(signal.SIGTERM) is before
