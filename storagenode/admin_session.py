@@ -14,6 +14,7 @@ from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.replication.lease import NEVER
 from trizone.storagenode.reports import NodeState, ReportDelta
 
 METHOD = "Node/Session"
@@ -22,6 +23,8 @@ WHOLE_INTERVALS = 30
 """Intervals between full reports. Those in between carry only changes."""
 PAUSES, PAUSE_MAX = 10, 0.1
 """Changes are batched for this multiple of the last report's duration, up to this many seconds."""
+BURST_SECONDS = 0.02
+"""After a quiet time, this much of the pauses is waived: CreateTable waits for the second or third report."""
 
 _log = logging.getLogger(__name__)
 
@@ -90,6 +93,7 @@ class AdminSession:
 
     async def _report(self, stream: Stream) -> None:
         told: NodeState | None = None
+        resume_at = NEVER
         try:
             while True:
                 await self._changed.wait()
@@ -106,7 +110,9 @@ class AdminSession:
                 told = state
                 report.supported_level = SUPPORTED_LEVEL
                 await stream.send(report.SerializeToString())
-                await asyncio.sleep(min(PAUSES * (self._clock.boottime() - began), PAUSE_MAX))
+                now = self._clock.boottime()
+                resume_at = max(resume_at, now - BURST_SECONDS) + min(PAUSES * (now - began), PAUSE_MAX)
+                await asyncio.sleep(max(resume_at - now, 0.0))
         except TransportError as error:
             _log.debug("the session with auto-admin ended: %s", error)
         finally:

@@ -65,7 +65,9 @@ class CatalogUpdates:
         self._meters.follow(topology)
         self._writer.changed(topology)
         self.follow(change)
-        self._session.changed()
+        # Replicas that open or are dropped report when they are done, and nothing waits for news of forgotten ones.
+        if not (self._replicas.changing or change.removed_partitions):
+            self._session.changed()
 
     def follow(self, change: CatalogUpdate) -> None:
         """Act on records that are in the view."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from trizone.replication.effects import FIRST_EPOCH
 from trizone.replication.messages import Message
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -77,12 +78,14 @@ class NodeEvents:
     def role_changed(self, hosted: HostedReplica) -> None:
         """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""
         self._reports.touch(hosted.partition_id)
-        self._elections.after_surge(self._session.changed)
+        if not _is_being_founded(hosted):
+            self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
             self.elections_won += hosted.replica.epoch != hosted.led_epoch
             hosted.led_epoch = hosted.replica.epoch
             self._coordinator.consider(hosted)
-            self._elections.beat_soon()
+            if not _is_being_founded(hosted):
+                self._elections.beat_soon()
 
     def changed(self, hosted: HostedReplica) -> None:
         """Wake propagation to the table's indexes and other regions."""
@@ -121,3 +124,8 @@ class NodeEvents:
     def watch(self, hosted: HostedReplica) -> None:
         """The replica's deadline may have changed."""
         self._elections.watch(hosted)
+
+
+def _is_being_founded(hosted: HostedReplica) -> bool:
+    """Whether a new partition still awaits its first commit. The report and beat that its leader then sends suffice."""
+    return hosted.replica.epoch == FIRST_EPOCH and not (hosted.replica.commit or hosted.dropped)

@@ -183,6 +183,7 @@ class NewTables:
             first = counters.replica + 3 * number
             replicas = tuple(ReplicaPlace(first + n, node.id, node.zone) for n, node in enumerate(placement.nodes))
             assert len(replicas) == 3
+            leader = next(place.replica for place in replicas if place.node == placement.leader)
             self._partitions.append(
                 Partition(
                     counters.partition + number,
@@ -190,8 +191,9 @@ class NewTables:
                     placement.low,
                     KeyRange.of_hashes(placement.low, placement.high).high,
                     replicas,
-                    preferred_leader=next(place.replica for place in replicas if place.node == placement.leader),
+                    preferred_leader=leader,
                     version=self.version,
+                    first_leader=leader if self._catalog.topology.enabled(Feature.FIRST_LEADERS) else 0,
                 )
             )
         self._counters = Counters(

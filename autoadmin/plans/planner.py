@@ -110,12 +110,17 @@ def _all_served(partitions: Iterable[Partition], serving: Collection[int]) -> bo
 
 
 def _dropped(wanted: Topology, seen: View) -> frozenset[int]:
-    """Replicas that are gone but still have a drop order, in active or dropped partitions."""
+    """Replicas that are gone but still have a drop order, in active or dropped partitions.
+
+    A dropped partition waits until its nodes have reported since the order, so that one change forgets its replicas.
+    """
     dropped = seen.dropped()
     ordered: set[int] = set()
     for partition in wanted.partitions.values():
         if partition.state is PartitionState.DROPPED:
-            ordered.update(place.replica for place in partition.replicas)
+            left = [seen.nodes.get(place.node) for place in partition.replicas if place.replica not in dropped]
+            if all(node is None or node.catalog_at >= (wanted.epoch, partition.version) for node in left):
+                ordered.update(place.replica for place in partition.replicas)
     return frozenset(ordered & dropped) | carried_out(wanted, seen)
 
 

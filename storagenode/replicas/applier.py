@@ -58,8 +58,9 @@ class Applier:
             while self._waiting:
                 await asyncio.sleep(0)
                 self._apply(next(iter(self._waiting)))
-                if len(self._waiting) > BACKLOG:
-                    for hosted in list(islice(self._urgent, BACKLOG)):
+                has_backlog = len(self._waiting) > BACKLOG
+                for hosted in list(islice(self._urgent, BACKLOG)):
+                    if has_backlog or not hosted.partition.applied.position:  # a new table's leaders share a report
                         self._apply(hosted)
 
     def _arm(self) -> None:

@@ -168,7 +168,7 @@ class HostedReplica:
 
     def _propose_schema(self) -> None:
         wanted, current = self.wanted_schema, self.partition.schema
-        if wanted is None or not self.replica.may_write():
+        if wanted is None or not (self.replica.may_write() or self.replica.begins_log):
             return
         if current is None or current.schema_version < wanted.schema_version:
             self.payloads.append(self.partition.propose_schema(wanted))

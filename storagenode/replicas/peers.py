@@ -14,10 +14,10 @@ from trizone.cluster.net.transport import Stream, Transport
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import replication_pb2
-from trizone.replication.effects import Fetch
+from trizone.replication.effects import FIRST_EPOCH, Fetch
 from trizone.replication.heartbeats import Beat, FollowerBeats, LeaderBeats
 from trizone.replication.lease import NEVER
-from trizone.replication.messages import AppendReply, Message
+from trizone.replication.messages import AppendReply, Message, VoteReply
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.timing import Timing
 from trizone.storagenode.identity import Identity
@@ -111,6 +111,7 @@ class Peers:
         self._addressed: dict[int, int] = {}  # the incarnation on the current connection, by node
         self._newest_beats: dict[int, int] = {}  # their sequence numbers, by node
         self._early_votes: dict[int, list[Message]] = {}
+        self._early_leaders: dict[int, int] = {}  # by partition: the first leader whose entries came too early
 
     # --- known nodes ---
 
@@ -251,6 +252,10 @@ class Peers:
             hosted = self.hosted(append.partition, append.to_replica)
             if hosted is None:
                 batch.reply(append.partition, None)
+                if append.epoch == FIRST_EPOCH:
+                    self._early_leaders[append.partition] = append.from_replica
+                    if len(self._early_leaders) > EARLY_VOTES_MAX:
+                        del self._early_leaders[next(iter(self._early_leaders))]
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
                 if hosted.replica.lacks_state:
@@ -282,6 +287,8 @@ class Peers:
             if not reply.pre:
                 self.lateness.answered(reply.partition, reply.epoch, self._clock.boottime())
             self._step(reply.partition, convert.vote_reply_from_wire(reply), node)
+            if reply.epoch == FIRST_EPOCH and not reply.pre:
+                self._founder_opened(reply.partition, reply.from_replica, node)
         for order in votes.hand_overs:
             self._step(order.partition, convert.hand_over_from_wire(order), node)
 
@@ -295,9 +302,21 @@ class Peers:
             self._early_votes.setdefault(partition, []).append(message)
 
     def opened(self, hosted: HostedReplica) -> None:
-        """Deliver the messages that arrived before this replica was opened."""
+        """Deliver the messages that arrived before this replica was opened.
+
+        If it missed the entries of its first leader, its vote asks for them, a beat sooner than the leader would ask.
+        """
         for message in self._early_votes.pop(hosted.partition_id, ()):
             hosted.step(message)
+        replica, leader = hosted.replica, self._early_leaders.pop(hosted.partition_id, 0)
+        if leader and (replica.epoch, replica.vote) == (FIRST_EPOCH, leader):
+            hosted.events.send(hosted, VoteReply(replica.replica, leader, FIRST_EPOCH, granted=True))
+
+    def _founder_opened(self, partition: int, peer: int, node: int) -> None:
+        hosted, link = self._replicas.get(partition), self._links.get(node)
+        if hosted and link and replica_on(hosted, node) == peer and hosted.replica.match_of(peer) == 0:
+            hosted.replica.sending.lane_broken(peer)
+            link.wake(hosted, peer)
 
     def _follows(self, partition: int, epoch: int) -> bool:
         hosted = self._replicas.get(partition)

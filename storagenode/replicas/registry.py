@@ -16,7 +16,7 @@ from random import Random
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.replication.contact import NodeContact
-from trizone.replication.effects import HardState
+from trizone.replication.effects import FIRST_EPOCH, HardState
 from trizone.replication.lease import NEVER
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Member, Membership
@@ -221,10 +221,13 @@ class Replicas:
                 return
         log = self._context.log
         log.open_partition(partition.id, place.replica)
+        hard_state = _first_hard_state(partition, place)
+        if hard_state.epoch:  # before the membership, without which a replica does not campaign
+            log.append_hard_state(partition.id, hard_state)
         if founds:
             log.append_membership(partition.id, 0, membership.encode())
-        await self._flushed(store)
-        origin = _Origin(membership, HardState(0, 0), LogSummary(), is_new=True, log_only=place.log_only)
+        await self._flushed(store)  # or it could open as new after a crash, and lead or promise a second time
+        origin = _Origin(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
         opened = self._stores.begin(partition.id, place.replica) if store is None else store
         hosted = self._add(partition.id, place.replica, partition, origin, opened)
         if store is None:
@@ -232,7 +235,9 @@ class Replicas:
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
-        if founds and partition.preferred_leader in (0, place.replica):
+        if hard_state.epoch:  # only here: a replica that was recovered may have led this epoch already
+            hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+        elif founds and partition.preferred_leader in (0, place.replica):
             hosted.perform(hosted.replica.elections.stand(self._context.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
@@ -367,6 +372,13 @@ def _is_to_go(hosted: HostedReplica, partition: Partition, place: ReplicaPlace |
         order.replica == replica.replica and may_drop(replica.replica, held, agreed, order.membership_version)
         for order in partition.dropping
     )
+
+
+def _first_hard_state(partition: Partition, place: ReplicaPlace) -> HardState:
+    """Every founder begins with a vote for the first leader, so no other replica can win that epoch."""
+    if partition.first_leader and place.replica in partition.founders:
+        return HardState(FIRST_EPOCH, partition.first_leader)
+    return HardState(0, 0)
 
 
 def _founders(partition: Partition) -> Membership:

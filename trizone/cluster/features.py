@@ -63,6 +63,9 @@ class Feature(IntEnum):
     CONTROL_LANE = 13
     """Nodes open the stream `Peer/Control`, on which heartbeats and votes pass large batches of entries."""
 
+    FIRST_LEADERS = 14
+    """A new partition's record names its first leader. An older founder could vote for another one in that epoch."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -9,6 +9,8 @@ import msgspec
 from trizone.replication.membership import Membership
 from trizone.replication.messages import Entry, Message
 
+FIRST_EPOCH = 1
+
 
 @dataclass(frozen=True, slots=True)
 class HardState:

@@ -78,8 +78,8 @@ class Replica(State):
         return transitions.finish(self, effects)
 
     def propose(self, payloads: Sequence[bytes], now: float) -> Effects:  # noqa: ARG002
-        """Appends commands, at `last_position` + 1 and on. Only while `may_write`."""
-        assert self.may_write(), "only a serving leader proposes"
+        """Appends commands, at `last_position` + 1 and on. Only while `may_write` or `begins_log`."""
+        assert self.may_write() or self.begins_log, "only a serving leader proposes"
         effects = EffectsBuilder()
         first = self.log.last_position + 1
         transitions.append_own(

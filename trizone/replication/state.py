@@ -112,6 +112,14 @@ class State:
         return self.ballot is not None and not self.ballot.refused
 
     @property
+    def begins_log(self) -> bool:
+        """Whether it leads, and the log holds only its epoch's opening entry. It may propose before that commits."""
+        leading = self.leading
+        if leading is None or leading.handing_to or self.log_only:
+            return False
+        return leading.first_of_epoch == self.log.last_position == 1
+
+    @property
     def handing_over(self) -> bool:
         """Whether it leads and has stopped serving for a successor."""
         return self.leading is not None and bool(self.leading.handing_to)

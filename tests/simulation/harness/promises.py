@@ -1,4 +1,7 @@
-"""What voters promised: a vote that was given is known to the next life of its replica, whatever became of the log."""
+"""What voters promised: a vote that was given is known to the next life of its replica, whatever became of the log.
+
+So no epoch is led twice, whether by two replicas or by two lives of one.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +17,25 @@ from trizone.storagenode.replicas.registry import Replicas
 
 
 class Promises:
-    """The latest vote of every replica. `wrong`: those that were forgotten."""
+    """The latest vote of every replica. `wrong`: those that were forgotten, and epochs that were led twice."""
 
     def __init__(self) -> None:
         self.wrong: list[str] = []
         self._votes: dict[tuple[int, int], tuple[int, int]] = {}
+        self._led: set[tuple[int, int]] = set()
 
     @contextmanager
     def watch(self) -> Iterator[None]:
         """See which votes leave, and what the replicas of a node that starts know of theirs."""
-        send, add = NodeEvents.send, Replicas._add
+        send, add, role_changed = NodeEvents.send, Replicas._add, NodeEvents.role_changed
+
+        def changed(node: NodeEvents, hosted: HostedReplica) -> None:
+            partition, epoch = hosted.partition_id, hosted.replica.epoch
+            if hosted.replica.role == "leader" and hosted.led_epoch != epoch:
+                if (partition, epoch) in self._led:
+                    self.wrong.append(f"partition {partition}: epoch {epoch} is led twice")
+                self._led.add((partition, epoch))
+            role_changed(node, hosted)
 
         def sent(node: NodeEvents, hosted: HostedReplica, message: Message) -> None:
             if isinstance(message, VoteReply) and message.granted and not message.pre:
@@ -36,7 +48,7 @@ class Promises:
             self._check(partition, replica, origin.hard_state.epoch, origin.hard_state.vote)
             return add(replicas, partition, replica, place, origin, store)
 
-        with patch.object(NodeEvents, "send", sent), patch.object(Replicas, "_add", added):
+        with patch.multiple(NodeEvents, send=sent, role_changed=changed), patch.object(Replicas, "_add", added):
             yield
 
     def _check(self, partition: int, replica: int, epoch: int, vote: int) -> None:

@@ -97,6 +97,7 @@ def partition_to_wire(partition: Partition) -> common_pb2.PartitionRecord:
         ],
         change=common_pb2.PartitionRecord.Change.Name(partition.change),
         founders=partition.founders,
+        first_leader=partition.first_leader,
         parent=partition.parent,
         children=partition.children,
         split=None if partition.split is None else split_to_wire(partition.split),
@@ -127,6 +128,7 @@ def partition_from_wire(record: common_pb2.PartitionRecord) -> Partition:
         record.parent,
         tuple(record.children),
         Split(record.split.cut, record.split.left, record.split.right) if record.HasField("split") else None,
+        record.first_leader,
     )
 
 

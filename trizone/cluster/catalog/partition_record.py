@@ -76,6 +76,8 @@ class Partition:
     children: tuple[int, ...] = ()
     split: Split | None = None
     """The order to split. With an empty cut, the leader chooses one that halves the bytes."""
+    first_leader: int = 0
+    """The founder for which all founders have voted in epoch 1, or 0 if they elect. It never changes."""
 
     def __post_init__(self) -> None:
         if not self.founders:

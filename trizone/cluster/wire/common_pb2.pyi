@@ -150,7 +150,7 @@ class DropRecord(_message.Message):
     def __init__(self, replica: _Optional[int] = ..., node: _Optional[int] = ..., membership_version: _Optional[int] = ...) -> None: ...
 
 class PartitionRecord(_message.Message):
-    __slots__ = ("partition", "table", "low", "high", "replicas", "membership_version", "preferred_leader", "state", "version", "leaving", "dropping", "change", "founders", "low_key", "high_key", "parent", "children", "split")
+    __slots__ = ("partition", "table", "low", "high", "replicas", "membership_version", "preferred_leader", "state", "version", "leaving", "dropping", "change", "founders", "low_key", "high_key", "parent", "children", "first_leader", "split")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ACTIVE: _ClassVar[PartitionRecord.State]
@@ -188,6 +188,7 @@ class PartitionRecord(_message.Message):
     HIGH_KEY_FIELD_NUMBER: _ClassVar[int]
     PARENT_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    FIRST_LEADER_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     table: int
@@ -206,8 +207,9 @@ class PartitionRecord(_message.Message):
     high_key: bytes
     parent: int
     children: _containers.RepeatedScalarFieldContainer[int]
+    first_leader: int
     split: Split
-    def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ..., low_key: _Optional[bytes] = ..., high_key: _Optional[bytes] = ..., parent: _Optional[int] = ..., children: _Optional[_Iterable[int]] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., table: _Optional[int] = ..., low: _Optional[bytes] = ..., high: _Optional[bytes] = ..., replicas: _Optional[_Iterable[_Union[ReplicaRecord, _Mapping]]] = ..., membership_version: _Optional[int] = ..., preferred_leader: _Optional[int] = ..., state: _Optional[_Union[PartitionRecord.State, str]] = ..., version: _Optional[int] = ..., leaving: _Optional[_Iterable[int]] = ..., dropping: _Optional[_Iterable[_Union[DropRecord, _Mapping]]] = ..., change: _Optional[_Union[PartitionRecord.Change, str]] = ..., founders: _Optional[_Iterable[int]] = ..., low_key: _Optional[bytes] = ..., high_key: _Optional[bytes] = ..., parent: _Optional[int] = ..., children: _Optional[_Iterable[int]] = ..., first_leader: _Optional[int] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
 
 class CatalogUpdate(_message.Message):
     __slots__ = ("cluster_id", "epoch", "from_version", "version", "tables", "removed_tables", "partitions", "removed_partitions", "nodes", "removed_nodes", "not_leader", "leader", "users", "removed_users", "feature_level", "required_level", "tombstones", "removed_tombstones", "records", "removed_records")

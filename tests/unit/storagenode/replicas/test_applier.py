@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 from typing import cast
 from unittest.mock import Mock
 
@@ -18,6 +19,8 @@ from trizone.storagenode.storage.memory_store import MemoryStore
 
 class Replica:
     is_small = False
+
+    partition = SimpleNamespace(applied=SimpleNamespace(position=1))
 
     def __init__(self, name: str, happened: list[str]) -> None:
         self._name = name

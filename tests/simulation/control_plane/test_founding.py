@@ -1,0 +1,76 @@
+"""A new partition has a leader without an election, and elects one if anything goes wrong."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.snapshot_cluster import TABLE
+from tests.simulation.mutants.founding import MUTANTS
+from tests.simulation.scenarios.founding import FIRST, OTHERS, STORIES, create, is_active, run_founding, until
+from trizone.autoadmin.catalog import changes
+from trizone.cluster.features import Feature
+from trizone.replication.elections import Elections
+from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
+
+SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 11))]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("name", STORIES)
+def test_the_table_serves_and_no_epoch_is_led_twice(name, seed):
+    assert run_founding(seed, STORIES[name]) == []
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_broken_rule_is_found(name):
+    mutate, story, symptom = MUTANTS[name]
+    assert any(symptom in text for seed in range(1, 6) for text in run_founding(seed, story, mutate))
+
+
+@pytest.mark.parametrize("followers_are_late", [False, True])
+def test_a_table_becomes_active_without_an_election_or_a_beat(followers_are_late):
+    async def story(world):
+        for other in OTHERS if followers_are_late else ():
+            world.cluster.network.slow_link("auto-admin", other, 0.03)
+        with patch.object(Elections, "campaign", side_effect=AssertionError), patch.object(Peers, "beat"):
+            await create(world)
+            await until(world, lambda: is_active(world))
+        assert [(each.replica.role, each.replica.epoch) for each in world.hosted(FIRST)] == [("leader", 1)]
+
+    assert run_founding(1, story) == []
+
+
+def test_below_the_feature_level_the_founders_elect():
+    async def story(world):
+        with patch.object(Elections, "lead_first_epoch", side_effect=AssertionError):
+            assert (await create(world)).first_leader == 0
+            await until(world, lambda: is_active(world))
+
+    def older():
+        first = lambda cluster, _level: changes.first_change(cluster, Feature.FIRST_LEADERS - 1)  # noqa: E731
+        return patch("trizone.autoadmin.executor.first_change", first)
+
+    assert run_founding(1, story, older) == []
+
+
+def test_a_table_gets_files_only_if_it_lasts():
+    def files(world):
+        return [name for node in world.cluster.nodes for name in node._folder.rglob("data.mdb")]
+
+    async def story(world):
+        await create(world)
+        await until(world, lambda: is_active(world))
+        await world.write(4)
+        world.acknowledged.clear()
+        await world.client.call("DeleteTable", {"TableName": TABLE})
+        await asyncio.sleep(2 * YOUNG_SECONDS)
+        assert (files(world), world.cluster.auto_admin.service.topology.partitions) == ([], {})
+        await create(world)
+        await asyncio.sleep(2 * YOUNG_SECONDS)
+        assert len(files(world)) == 3
+
+    assert run_founding(1, story) == []

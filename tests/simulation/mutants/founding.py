@@ -1,0 +1,120 @@
+"""Ways in which a partition's start without an election could be wrong. Each is found by a story of its own."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final, NamedTuple
+from unittest.mock import AsyncMock, patch
+
+from tests.simulation.mutants.replication import patched
+from tests.simulation.scenarios import founding
+from tests.simulation.scenarios.scenario import Mutate
+from trizone.autoadmin.plans import planner
+from trizone.replication.effects import FIRST_EPOCH, HardState
+from trizone.storagenode.replicas import registry
+from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+
+
+class FoundingMutant(NamedTuple):
+    """`symptom` is part of a violation that it causes."""
+
+    mutate: Mutate
+    story: founding.Story
+    symptom: str
+
+
+MUTANTS: Final[dict[str, FoundingMutant]] = {}
+
+
+def mutant(story, symptom="is led twice"):
+    """Register a mutant with the story that brings it out."""
+
+    def register(function):
+        MUTANTS[function.__name__] = FoundingMutant(contextmanager(function), story, symptom)
+        return function
+
+    return register
+
+
+@mutant(founding.first_leader_loses_power_before_any_flush)
+def lead_before_the_flush():
+    """A founder leads before its log knows of it, so it opens as new once more."""
+    with patch.object(Replicas, "_flushed", AsyncMock()):
+        yield
+
+
+@mutant(founding.first_leader_loses_power_after_sending)
+def lead_again_after_a_restart():
+    """A recovered first leader without entries takes itself for new."""
+    with _recovered_replicas_lead(lambda _hosted: FIRST_EPOCH):
+        yield
+
+
+@mutant(founding.leader_of_a_split_loses_power_after_sending)
+def child_leads_again_after_a_restart():
+    """So does a child's, with or without its state."""
+    with (
+        _recovered_replicas_lead(lambda hosted: hosted.replica.epoch),
+        patch("trizone.replication.elections.Elections.may_stand", lambda _: True),
+    ):
+        yield
+
+
+@mutant(founding.late_founder_is_preferred)
+def first_leader_is_the_preferred_one():
+    """The first leader is not fixed at creation."""
+
+    def preferred(first):
+        return lambda partition, place: first(replace(partition, first_leader=partition.preferred_leader), place)
+
+    with patched(registry, "_first_hard_state", preferred):
+        yield
+
+
+@mutant(founding.first_leader_is_cut_off)
+def other_founders_begin_without_a_vote():
+    """As nodes below the feature level would."""
+
+    def own_only(first):
+        return lambda each, place: first(each, place) if place.replica == each.first_leader else HardState(0, 0)
+
+    with patched(registry, "_first_hard_state", own_only):
+        yield
+
+
+@mutant(founding.first_leader_loses_its_log)
+def store_in_memory_leaves_no_trace():
+    """A lost log goes unnoticed while no store has files."""
+    with patch.object(LmdbStores, "has_begun", lambda *_: False):
+        yield
+
+
+@mutant(founding.only_the_first_leader_hears_of_the_table, "only one node knows")
+def active_once_the_first_leader_leads():
+    """Auto-admin does not wait for the first commit, which shows that a second node has the catalog's entry."""
+
+    def leading(plan):
+        def changed(wanted, seen):
+            with patch.object(type(seen), "serving", lambda _: {each.replica for each in seen.leaders().values()}):
+                return plan(wanted, seen)
+
+        return changed
+
+    with patch("trizone.autoadmin.executor.plan_tables", leading(planner.plan_tables)):
+        yield
+
+
+def _recovered_replicas_lead(epoch_of):
+    def leading(follow):
+        def changed(self, partition, topology):
+            follow(self, partition, topology)
+            for hosted in self._directory:
+                hosted.perform(
+                    hosted.replica.elections.lead_first_epoch(epoch_of(hosted), self._context.clock.boottime())
+                )
+
+        return changed
+
+    return patched(Replicas, "follow", leading)

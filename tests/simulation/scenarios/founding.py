@@ -1,0 +1,202 @@
+"""Faults in the first moments of a partition, which a storm hardly ever hits. Each story ends with a table that serves.
+
+The first partition of a cluster is placed with its first leader on node-a.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
+from dataclasses import replace
+from typing import Final
+from unittest.mock import patch
+
+from tests.simulation.checkers.replicas import all_served
+from tests.simulation.faults.splits import order_split
+from tests.simulation.harness.leases import Leases
+from tests.simulation.harness.promises import Promises
+from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, folder_for
+from tests.simulation.scenarios.scenario import Mutate, make_table, started
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.autoadmin.catalog.changes import next_change
+from trizone.cluster.catalog.topology import Partition
+from trizone.storagenode.events import NodeEvents
+
+Story = Callable[[SnapshotCluster], Awaitable[None]]
+STORIES: Final[dict[str, Story]] = {}
+FIRST: Final = "node-a"
+OTHERS: Final = ("node-b", "node-c")
+DEFINITION: Final = {
+    "TableName": TABLE,
+    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+    "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+    "BillingMode": "PAY_PER_REQUEST",
+}
+
+
+def story(function: Story) -> Story:
+    STORIES[function.__name__] = function
+    return function
+
+
+def run_founding(seed: int, tell: Story, mutate: Mutate = nullcontext) -> list[str]:
+    """The violations of one run."""
+    with folder_for(in_memory=False) as folder, patch("os.getpid", return_value=1), mutate():
+        world = SnapshotCluster(seed, folder)
+        cluster, promises, leases, failed = world.cluster, Promises(), Leases(world.cluster), []
+
+        async def main() -> None:
+            try:
+                await started(cluster)
+                await tell(world)
+                cluster.network.mend()
+                cluster.start()
+                await until(world, lambda: is_active(world) and all_served(cluster))
+                await world.write(8)
+                assert world.acknowledged
+                await world.check_items()
+            except AssertionError as error:
+                failed.append(f"the story failed: {error!r}")
+            await cluster.close()
+
+        with cluster.agreed.watch(), promises.watch(), leases.watch():
+            run_virtual(main())
+    return [*promises.wrong, *leases.wrong, *cluster.agreed.wrong, *cluster.failures, *failed]
+
+
+async def until(world: SnapshotCluster, condition: Callable[[], object]) -> None:
+    assert await world.cluster.until(lambda: bool(condition()), 20, step=0.001), "it never happened"
+
+
+def is_active(world: SnapshotCluster) -> bool:
+    table = world.cluster.auto_admin.service.topology.table_named(TABLE)
+    return table is not None and table.status == "ACTIVE"
+
+
+async def create(world: SnapshotCluster) -> Partition:
+    """Begin to create the table; its partition, as soon as auto-admin has placed it."""
+    service = world.cluster.auto_admin.service
+    world.cluster.start_work(make_table(world.client, DEFINITION))
+    await until(world, lambda: service.topology.partitions)
+    (partition,) = service.topology.partitions.values()
+    assert service.topology.nodes[partition.replica(partition.preferred_leader).node].name == FIRST
+    return partition
+
+
+async def lose_power_when_leading(world: SnapshotCluster, name: str, begin: Awaitable[object]) -> None:
+    """The node's next leader sends its first entries, and the power fails before they are on its own disk."""
+    member, role_changed, leads = world.node(name), NodeEvents.role_changed, asyncio.Event()
+
+    def changed(events, hosted) -> None:
+        if hosted.replica.role == "leader" and not hosted.led_epoch and events is member.node._events:
+            member.executors[0].stall()
+            leads.set()
+        role_changed(events, hosted)
+
+    with patch.object(NodeEvents, "role_changed", changed):
+        await begin
+        await until(world, leads.is_set)
+    await asyncio.sleep(0.05)
+    await member.crash(power_lost=True)
+
+
+@story
+async def first_leader_loses_power_before_any_flush(world: SnapshotCluster) -> None:
+    world.node(FIRST).executors[0].stall()
+    await create(world)
+    await asyncio.sleep(0.1)
+    await world.node(FIRST).crash(power_lost=True)
+
+
+@story
+async def first_leader_loses_power_after_sending(world: SnapshotCluster) -> None:
+    await lose_power_when_leading(world, FIRST, create(world))
+
+
+@story
+async def first_leader_is_cut_off(world: SnapshotCluster) -> None:
+    for other in OTHERS:
+        world.cluster.network.cut(FIRST, other)
+    await create(world)
+    await until(world, lambda: is_active(world))
+
+
+@story
+async def first_leader_is_down(world: SnapshotCluster) -> None:
+    await world.node(FIRST).crash(power_lost=True)
+    await create(world)
+    await until(world, lambda: is_active(world))
+    await world.write(4)
+    world.cluster.start()
+    await world.settle()
+
+
+@story
+async def first_leader_has_a_full_disk(world: SnapshotCluster) -> None:
+    """Its log is full too, so it can log nothing."""
+    world.node(FIRST).executors[0].stall()
+    world.node(FIRST).disk.fill(0)
+    await create(world)
+    await until(world, lambda: is_active(world))
+    world.node(FIRST).disk.capacity = None
+    world.node(FIRST).executors[0].resume()
+    await world.settle()
+
+
+@story
+async def first_leader_is_wiped(world: SnapshotCluster) -> None:
+    await lose_power_when_leading(world, FIRST, create(world))
+    world.node(FIRST).lose_disk()
+
+
+@story
+async def first_leader_loses_its_log(world: SnapshotCluster) -> None:
+    """It is killed while its store is in memory, and must refuse to go on."""
+    member = world.node(FIRST)
+    await create(world)
+    await until(world, lambda: is_active(world))
+    await world.write(4)
+    await member.crash()
+    for name in member.disk.list("data/log"):
+        member.disk.open(f"data/log/{name}").truncate(0)
+    member.log_is_damaged = True
+    member.start()
+    await until(world, lambda: member.needs_new_disk and member.down)
+
+
+@story
+async def late_founder_is_preferred(world: SnapshotCluster) -> None:
+    """Auto-admin prefers another leader before that one has heard of the partition."""
+    late = world.node(OTHERS[0])
+    await late.crash(power_lost=True)
+    partition = await create(world)
+    await until(world, lambda: is_active(world))
+    control = world.cluster.auto_admin.service._control
+    changed = replace(partition, preferred_leader=partition.founders[1], version=control.topology.version + 1)
+    with patch("trizone.autoadmin.plans.planner.plan_leaders", return_value=[]):
+        await control.change(lambda catalog: next_change(catalog, partitions=(changed,)))
+        late.start()
+        await world.settle()
+
+
+@story
+async def only_the_first_leader_hears_of_the_table(world: SnapshotCluster) -> None:
+    for other in OTHERS:
+        world.cluster.network.cut("auto-admin", other, both_ways=False)
+    await create(world)
+    await asyncio.sleep(2)
+    assert not is_active(world), "a table is ACTIVE that only one node knows"
+    await world.cluster.auto_admin.crash()
+
+
+@story
+async def leader_of_a_split_loses_power_after_sending(world: SnapshotCluster) -> None:
+    partition = await create(world)
+    await until(world, lambda: is_active(world))
+    await world.write(20)
+    await lose_power_when_leading(world, FIRST, order_split(world.cluster, "split", partition.table, partition.id, b""))
+    for other in OTHERS:
+        world.cluster.network.cut(FIRST, other)
+    world.cluster.start()
+    await asyncio.sleep(5)
