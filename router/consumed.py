@@ -13,6 +13,12 @@ from trizone.dynamo.values import Item
 GIGABYTE = 1 << 30
 
 
+def is_brief(body: dict[str, Any]) -> bool:
+    """Whether a write request asks for neither. The leader then need not work out what it costs in the indexes."""
+    asked = body.get("ReturnConsumedCapacity", "NONE"), body.get("ReturnItemCollectionMetrics", "NONE")
+    return asked == ("NONE", "NONE")
+
+
 def consumed(table: Table, cost: Cost, detail: str) -> dict[str, Any]:
     """One table's `ConsumedCapacity`; `detail` is ReturnConsumedCapacity, TOTAL or INDEXES."""
     capacity: dict[str, Any] = {"TableName": table.name, "CapacityUnits": cost.total}

@@ -354,9 +354,7 @@ class StorageNode:
         archive = ArchiveFeeds(self.feeds.loop, clock, settings, space, short_nodes, lambda: self.requests)
         reads = ReadHandler(self.load, self.feeds.regions, self.feeds.indexes, archive)
         writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
-        dispatcher = Dispatcher(
-            replicas.get, self.splits.participants.expects, reads, writes, space, tasks, clock, self.load
-        )
+        dispatcher = Dispatcher(replicas.get, self.splits.participants.expects, reads, writes, space, clock, self.load)
         self._endpoints: Endpoints = Endpoints(
             settings,
             clock,

@@ -144,22 +144,24 @@ class RouterConnection:
 
 
 class Responder:
-    """Sends the reply to one request."""
+    """Sends the reply to one request, or to `count` calls of a group. `first` is the index of its first call."""
 
-    __slots__ = ("_request", "connection", "count", "id", "received_at")
+    __slots__ = ("connection", "count", "first", "id", "received_at", "request")
 
     def __init__(self, connection: RouterConnection, request: storage_pb2.Request) -> None:
         self.connection = connection
-        self._request = request
+        self.request = request
         self.id = request.id
         self.count = request.count
+        self.first = 0
         self.received_at = connection.received_at
 
-    def for_part(self, request: storage_pb2.Request) -> Responder:
-        """The responder of one request out of this group."""
-        responder = Responder(self.connection, request)
-        responder.received_at = self.received_at
-        return responder
+    def for_calls(self, skipped: int, count: int) -> Responder:
+        """The responder of some calls of this group. With a count of 0, one is answered as if it had come alone."""
+        part = Responder(self.connection, self.request)
+        part.id, part.first = self.id + skipped, self.first + skipped
+        part.count, part.received_at = count, self.received_at
+        return part
 
     def write(self, reply: Result | storage_pb2.Failure) -> None:
         """Answer a write."""
@@ -214,9 +216,10 @@ class Responder:
 
     def description(self, result: int, seconds: float) -> dict[str, object]:
         """Describe the request and its outcome for the log."""
-        request = self._request
+        request = self.request
+        ids = request.request_id.split(" ")[self.first :][: self.count or 1] if request.count else [request.request_id]
         return {
-            "request_id": request.request_id,
+            "request_id": " ".join(ids),
             "operation": request.WhichOneof("operation"),
             "partition": request.partition,
             "result": storage_pb2.Reply.DESCRIPTOR.fields_by_number[result].name,

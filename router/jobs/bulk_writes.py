@@ -109,7 +109,7 @@ def _call(table: Table, group: Sequence[BulkWrite]) -> Call:
         sizes=[write.size for write in group],
         unmetered=True,
     )
-    return Call(table, group[0].key, writes, group[0].operation_id)
+    return Call(table, group[0].key, writes, group[0].operation_id, brief=True)
 
 
 def _unwritten(

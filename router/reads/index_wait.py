@@ -13,8 +13,9 @@ from functools import partial
 from typing import Final
 
 from trizone.cluster.net.transport import Transport
-from trizone.cluster.requests.call import Call, PlainPut
+from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import CatalogView, Done, Executor
+from trizone.cluster.requests.kinds import BY_TYPE
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
@@ -26,17 +27,6 @@ FRESH_SECONDS: Final = 60.0
 RETRY_SECONDS: Final = 0.02
 DEADLINES_MAX: Final = 10_000
 """How many requests are remembered as having waited, at least."""
-
-_WRITES: Final = frozenset(
-    {
-        PlainPut,
-        storage_pb2.Put,
-        storage_pb2.Update,
-        storage_pb2.Delete,
-        storage_pb2.Writes,
-        storage_pb2.Finish,
-    }
-)
 
 
 @dataclass(slots=True, eq=False)
@@ -84,7 +74,7 @@ class IndexWaitingExecutor(Executor):
         """As `Executor.submit`; a read of a global index may be held back first."""
         table = call.table
         if table.global_indexes:
-            if self.index_waits.wait_seconds and type(call.operation) in _WRITES:
+            if self.index_waits.wait_seconds and BY_TYPE[type(call.operation)].writes_items:
                 done = partial(self.index_waits.record_write, call, done)
         elif table.index_of and not self._closed and self.index_waits.holds_back(call, done):
             return

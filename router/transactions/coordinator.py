@@ -66,8 +66,14 @@ class Coordinator:
     """Coordinates one transaction. All times come from this process's clock."""
 
     def __init__(
-        self, context: RequestContext, members: Sequence[TransactionAction], identity: TransactionIdentity
+        self,
+        context: RequestContext,
+        members: Sequence[TransactionAction],
+        identity: TransactionIdentity,
+        *,
+        brief: bool = False,
     ) -> None:
+        self._brief = brief
         self._context = context
         self._executor = context.executor
         self._members = members
@@ -150,7 +156,9 @@ class Coordinator:
         return result
 
     def _call(self, part: Part[TransactionAction], operation: NodeOperation, operation_id: int) -> Call:
-        return Call(part.table, part.key, operation, operation_id, request_id=self._context.request_id)
+        return Call(
+            part.table, part.key, operation, operation_id, request_id=self._context.request_id, brief=self._brief
+        )
 
     # --- two phases ---
 

@@ -6,13 +6,11 @@ throttles the write before it is promised, and the index's own partitions accept
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from random import Random
 
 from trizone.cluster.cost import page_units
 from trizone.cluster.wire import admission_pb2, storage_pb2
-from trizone.storagenode.capacity.buckets import Bucket
 from trizone.storagenode.capacity.gate import CapacityGate
 from trizone.storagenode.capacity.sampling import KeySampler
 from trizone.storagenode.capacity.usage import Usage
@@ -54,52 +52,26 @@ class PartitionMeter(WriteMeter):
             self.reads.charge(query.after or query.start, self._page_units)
             self.usage.returned_items += reply.count
 
-    def admit(self, cost: WriteCost) -> storage_pb2.Failure | None:
-        """See `WriteMeter`."""
-        return self.admit_all((cost,)) if cost.index_rows else self.writes.admit(cost.key, cost.units)
-
-    def admit_all(self, costs: Sequence[WriteCost]) -> storage_pb2.Failure | None:
+    def admit(self, costs: Sequence[WriteCost], *, records_refusal: bool = True) -> storage_pb2.Failure | None:
         """See `WriteMeter`."""
         if self.throttles:
             now, charges = self._now(), self._charges(costs)
             for gate, key, units in charges:
                 for bucket in gate.buckets:
                     if now <= bucket.empty_at:
-                        for cost in costs[1:] if gate is self.writes else costs:
+                        if not records_refusal:
+                            return gate.buckets[bucket]
+                        charged = [cost for cost in costs if cost.units]
+                        for cost in charged[1:] if gate is self.writes else charged:
                             self.writes.count_refused(bucket, cost.key, cost.units)
                         return gate.refuse(bucket, key, units)
-            _spend(charges, now)
+            for gate, _, units in charges:
+                for bucket in gate.buckets:
+                    bucket.spend(units, now)
         for cost in costs:
-            self.writes.count(cost.key, cost.units)
+            if cost.units:
+                self.writes.count(cost.key, cost.units)
         return None
-
-    def covers(self, costs: Sequence[WriteCost]) -> bool:
-        """See `WriteMeter`."""
-        now, needed = self._now(), defaultdict[Bucket, float](float)
-        for gate, _, units in self._charges(costs):
-            for bucket in gate.buckets:
-                needed[bucket] += units
-        return all(bucket.covers(units, now) for bucket, units in needed.items())
-
-    def charge(self, costs: Sequence[WriteCost]) -> None:
-        """See `WriteMeter`."""
-        if self.throttles:
-            _spend(self._charges(costs), self._now())
-        for cost in costs:
-            self.writes.count(cost.key, cost.units)
-
-    def charge_plain(self, keys: Sequence[bytes], units: Sequence[float], *, if_covered: bool) -> bool:
-        """See `WriteMeter`."""
-        gate, total = self.writes, sum(units)
-        if gate.buckets:
-            now = self._now()
-            for bucket in gate.buckets:
-                if if_covered and not bucket.covers(total, now):
-                    return False
-            for bucket in gate.buckets:
-                bucket.spend(total, now)
-        gate.count_each(keys, units, total)
-        return True
 
     def charge_promised(self, cost: WriteCost) -> None:
         """See `WriteMeter`."""
@@ -133,14 +105,9 @@ class PartitionMeter(WriteMeter):
         """Each gate that the writes pass, with the row key and the units. The table comes before its indexes."""
         charges = []
         for cost in costs:
-            charges.append((self.writes, cost.key, cost.units))
+            if cost.units:
+                charges.append((self.writes, cost.key, cost.units))
             for table, key, units in cost.index_rows:
                 if (gate := self._index_gate(table, key)) is not None:
                     charges.append((gate, key, units))
         return charges
-
-
-def _spend(charges: list[tuple[CapacityGate, bytes, float]], now: float) -> None:
-    for gate, _, units in charges:
-        for bucket in gate.buckets:
-            bucket.spend(units, now)

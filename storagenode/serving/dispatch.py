@@ -8,18 +8,18 @@ from itertools import chain
 from math import inf
 
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.serving.backlog import Waiting
 from trizone.storagenode.serving.load import ServingLoad
-from trizone.storagenode.serving.reads import READS, ReadHandler
+from trizone.storagenode.serving.parts import responder_of_next
+from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, mismatch, refuse_again, refuse_damaged
-from trizone.storagenode.serving.separate_writes import SeparateWrites
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.store import StoreBroken
@@ -32,15 +32,6 @@ HELD_MAX, HELD_BYTES_MAX = 4_000, 8 << 10
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)
 _NO_SUCH_PARTITION = common_pb2.Refusal(reason=common_pb2.Refusal.NO_SUCH_PARTITION)
-_SETTLING = frozenset({"finish", "commits"})
-_BACKGROUND: dict[str, Callable[[storage_pb2.Request], bool]] = {
-    "query": lambda request: request.query.unmetered,  # exports
-    "writes": lambda request: request.writes.unmetered,  # imports and restores
-    "statistics": lambda request: bool(request.statistics.archive.items_from),  # the archive's snapshots
-    "digest": lambda _: True,  # comparisons of regions
-    "read_range": lambda _: True,
-}
-"""By kind of request: whether it is bulk work for which no client waits."""
 
 
 class Dispatcher:
@@ -53,7 +44,6 @@ class Dispatcher:
         reads: ReadHandler,
         writes: WriteHandler,
         space: DiskSpace,
-        tasks: Tasks,
         clock: Clock,
         load: ServingLoad,
     ) -> None:
@@ -63,33 +53,30 @@ class Dispatcher:
         self._reads = reads
         self._writes = writes
         self._space = space
-        self._tasks = tasks
         self._clock = clock
         self._load = load
-        self._turn_ends = inf
 
     def dispatch(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
         """Answer, start or queue the requests of a message of `size` bytes. Each partition proposes together."""
         find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
-        end = self._turn_ends = connection.received_at + self._load.turn_seconds
+        end = connection.received_at + self._load.turn_seconds
         gathered: dict[HostedReplica, None] = {}
         requests, calls = _requests(batch), 0
         for request in requests:
             responder = Responder(connection, request)
             calls += responder.count or 1
-            hosted, kind = find(request.partition), request.WhichOneof("operation")
+            hosted, kind = find(request.partition), kind_of(request)
             if hosted is None:
-                self._refuse_missing(request, responder)
-            elif kind in _BACKGROUND and _BACKGROUND[kind](request):
-                self._defer(request, responder, size // len(requests), is_background=True)
+                self._refuse_missing(responder)
             elif (
-                connection.is_congested
+                kind.is_bulk(getattr(request, kind.field))
+                or connection.is_congested
                 or now() > end
-                or (queues and (request.partition, kind, False) in queues)
-                or not (kind in READS or kind in _SETTLING or has_room(hosted))
+                or (queues and (request.partition, kind.field, False) in queues)
+                or not (kind.reads or kind.settles or has_room(hosted))
             ):
-                self._defer(request, responder, size // len(requests))
-            elif self.handle(hosted, request, responder):
+                self._defer(responder, size // len(requests))
+            elif self.handle(hosted, responder):
                 gathered[hosted] = None
         for hosted in gathered:
             hosted.propose_gathered()
@@ -98,41 +85,41 @@ class Dispatcher:
         if batch.cancelled:
             connection.backlog.cancel(batch.cancelled)
 
-    def _defer(
-        self, request: storage_pb2.Request, responder: Responder, size: int, *, is_background: bool = False
-    ) -> None:
-        kind = request.WhichOneof("operation")
-        seconds = inf if kind in _SETTLING else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups have none
-        step, give_up = partial(self._resume, request, responder), partial(responder.refuse, DEADLINE)
-        until = responder.received_at + seconds
-        stands_alone = not request.count and kind not in _SETTLING  # a group has the id of its first call
-        waiting = Waiting(request.id, step, give_up, until, size + REQUEST_BYTES, stands_alone, is_background)
-        if kind in READS:
+    def _defer(self, responder: Responder, size: int = 0) -> None:
+        """Queue a request of `size` bytes, or the calls of it that are left."""
+        request = responder.request
+        kind = kind_of(request)
+        seconds = inf if kind.settles else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups have none
+        step, give_up = partial(self._resume, responder), partial(responder.refuse, DEADLINE)
+        until, size = responder.received_at + seconds, (size or request.ByteSize()) + REQUEST_BYTES
+        stands_alone = not request.count and not kind.settles  # a group has the id of its first call
+        is_bulk = kind.is_bulk(getattr(request, kind.field))
+        waiting = Waiting(request.id, step, give_up, until, size, stands_alone, is_bulk)
+        if kind.reads:
             waiting.rank = request.request_id
-        elif kind not in _SETTLING:
+        elif not kind.settles:
             waiting.may_run = partial(self._may_write, request.partition)
-        responder.connection.backlog.add((request.partition, kind, is_background), waiting)
+        responder.connection.backlog.add((request.partition, kind.field, is_bulk), waiting)
 
     def _may_write(self, partition: int) -> bool:
         hosted = self._find(partition)
         return hosted is None or self._writes.has_room(hosted)
 
-    def _resume(self, request: storage_pb2.Request, responder: Responder) -> bool:
-        self._turn_ends = self._clock.boottime() + self._load.turn_seconds
-        if (hosted := self._find(request.partition)) is None:
-            self._refuse_missing(request, responder)
-        elif self.handle(hosted, request, responder):
+    def _resume(self, responder: Responder) -> bool:
+        if (hosted := self._find(responder.request.partition)) is None:
+            self._refuse_missing(responder)
+        elif self.handle(hosted, responder):
             hosted.propose_gathered()
         return True
 
-    def _refuse_missing(self, request: storage_pb2.Request, responder: Responder) -> None:
-        responder.refuse(_NOT_READY if self._expects(request.partition) else _NO_SUCH_PARTITION)
+    def _refuse_missing(self, responder: Responder) -> None:
+        responder.refuse(_NOT_READY if self._expects(responder.request.partition) else _NO_SUCH_PARTITION)
 
-    def handle(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+    def handle(self, hosted: HostedReplica, responder: Responder) -> bool:
         """Answer a request or queue its proposal. Returns True if `propose_gathered` must be called."""
-        kind = request.WhichOneof("operation")
-        reads = kind in READS
-        if reads:
+        request = responder.request
+        kind = kind_of(request)
+        if kind.reads:
             hosted.applying.flush()
         if hosted.held is not None:
             if len(hosted.held) < HELD_MAX and request.ByteSize() <= HELD_BYTES_MAX:
@@ -147,25 +134,11 @@ class Dispatcher:
             refuse_damaged(hosted, responder)
         else:
             try:
-                if not reads:
-                    queued = self._writes.write(hosted, request, responder)
-                    return queued if isinstance(queued, bool) else self._separately(hosted, request, responder)
-                self._reads.read(hosted, kind, request, responder)
+                if not kind.reads:
+                    return self._writes.write(hosted, responder, self._defer)
+                self._reads.read(hosted, kind.field, request, responder)
             except (CorruptItem, StoreBroken) as error:
-                if request.count or request.writes.operation_ids:  # only the write that hits the damage reports it
-                    return self._separately(hosted, request, responder)
-                found_damaged(hosted, error, responder)
-        return False
-
-    def _separately(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-        handle = partial(self._handle_in_time if responder.count else self.handle, hosted)
-        return SeparateWrites(request, responder, handle, hosted.propose_gathered, self._tasks).start()
-
-    def _handle_in_time(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
-        """One call out of a group. A hundred small updates of large items would take too long for one turn."""
-        if self._clock.boottime() <= self._turn_ends:
-            return self.handle(hosted, request, responder)
-        self._defer(request, responder, request.ByteSize())
+                found_damaged(hosted, error, responder_of_next(1, responder, self._defer))
         return False
 
 

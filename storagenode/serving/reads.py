@@ -23,7 +23,6 @@ from trizone.storagenode.storage.store import StoreBroken
 
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
 """The request kinds that replicators send."""
-READS = REGION_KINDS | {"get", "transact_get", "query", "read_stream", "statistics"}
 
 
 class ReadHandler:
@@ -36,7 +35,7 @@ class ReadHandler:
         self._archive = archive
 
     def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
-        """Answer or start a request of one of the kinds in `READS`. Raises CorruptItem, StoreBroken."""
+        """Answer or start a request whose kind `reads`. Raises CorruptItem, StoreBroken."""
         if kind == "get":
             get = request.get
             if get.consistent and not hosted.may_read():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import internal
 from trizone.storagenode.replicas.damage import BEYOND_REPAIR
@@ -28,7 +29,7 @@ def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.
     if schema is None:
         return hosted.not_serving()
     # A prepared transaction finishes under any schema, because it was validated at prepare.
-    if request.schema_version != schema.schema_version and request.WhichOneof("operation") not in {"finish", "commits"}:
+    if request.schema_version != schema.schema_version and not kind_of(request).settles:
         return hosted.refusal(Refusal.SCHEMA_CHANGED, schema.schema_version)
     return None
 

@@ -6,7 +6,6 @@ from collections.abc import Callable
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import REPLY_TRIMMED, internal
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
@@ -14,10 +13,11 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.requests import Responder
+from trizone.storagenode.serving.parts import Defer, responder_of_next
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Propose, Repeat
-from trizone.storagenode.state.writes.decisions import Separately, failure
+from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.state.writes.deduplication import reply_from
 
 ENTRY_BYTES = 512
@@ -60,8 +60,9 @@ class WriteHandler:
         # A refusal need not wait.
         return not hosted.replica.may_write() or self._pressure.refusal(hosted, grows=True) is not None
 
-    def write(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool | Separately:
-        """Answer a write, or queue its entry and return True. Raises CorruptItem, StoreBroken."""
+    def write(self, hosted: HostedReplica, responder: Responder, defer: Defer) -> bool:
+        """Answer the next calls of a request, or queue their entry and return True. Raises CorruptItem, StoreBroken."""
+        request = responder.request
         if not hosted.replica.may_write():
             responder.refuse(hosted.not_serving())
             return False
@@ -72,7 +73,8 @@ class WriteHandler:
             return False
         wall_ms = int(self._clock.wall() * 1000)
         position = hosted.next_position
-        decision = hosted.partition.decide(request, wall_ms, position)
+        decision = hosted.partition.decide(request, wall_ms, position, responder.first)
+        responder = responder_of_next(decision.calls, responder, defer)
         if isinstance(decision, Propose):
             hosted.payloads.append(decision.payload)
             size = len(decision.payload) + ENTRY_BYTES
@@ -80,11 +82,8 @@ class WriteHandler:
             self._writing.add(hosted.answers)
             self._bytes += size
             return True
-        if isinstance(decision, Separately):
-            return decision
         if isinstance(decision, Repeat):
-            operation_id = decision.operation_id or request.operation_id
-            self._tasks.essential(self._repeat(hosted, decision.position, operation_id, responder))
+            self._tasks.essential(self._repeat(hosted, decision.position, decision.operation_id, responder))
             return False
         if decision.after and hosted.answers.join(decision.after, responder, decision.reply):
             return False

@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.replication.membership import Membership
 
-SHRINKING = ("delete", "finish", "commits")
-
 
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
     """False for deletes, and for what completes a transaction: without its ledger row, items would stay locked."""
-    if request.HasField("writes") and not request.writes.actions and not any(request.writes.items):
-        return False
-    if request.HasField("batch"):
-        return any(request.batch.items)
-    return request.WhichOneof("operation") not in SHRINKING and (schema is None or not schema.internal)
+    kind = kind_of(request)
+    return not kind.shrinks(getattr(request, kind.field)) and (schema is None or not schema.internal)
 
 
 def quorum_has_room(membership: Membership, has_room: Callable[[int], bool]) -> bool:

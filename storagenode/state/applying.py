@@ -28,14 +28,14 @@ from trizone.storagenode.state.commands.regions import (
     TombstonesCommand,
 )
 from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
-from trizone.storagenode.state.commands.transactions import FinishCommand, OnCommit, PrepareCommand
+from trizone.storagenode.state.commands.transactions import FinishCommand, Mark, OnCommit, PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.expiry import Expiry, ExpiryCommand
 from trizone.storagenode.state.index_rows import add_rows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
 from trizone.storagenode.state.lineage import Lineage, SealCommand, apply_seal
 from trizone.storagenode.state.regional import save_taken
-from trizone.storagenode.state.transactions.marks import Mark, Marks, MarkUpdates, marks_of
+from trizone.storagenode.state.transactions.marks import Marks, MarkUpdates
 from trizone.storagenode.state.transactions.tokens import TokenUpdates
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, StoreBroken, WriteBatch
@@ -157,7 +157,7 @@ class WriteBatchBuilder:
             case CommitsCommand():
                 self._finish(command.attempts, command.stamp, position, commit=True)
             case PrepareCommand():
-                self.marks.prepare(marks_of(command))
+                self.marks.prepare(command.marks)
             case FinishCommand():
                 attempts = dict.fromkeys(command.keys, command.attempt)
                 self._finish(attempts, command.stamp, position, commit=command.commit)

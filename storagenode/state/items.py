@@ -2,32 +2,25 @@
 
 from __future__ import annotations
 
-import msgspec
-
+from trizone.cluster.requests.writes import ItemWrite
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import capacity, codec
 from trizone.dynamo.codec import make_stamp
-from trizone.dynamo.errors import ApiError, item_collection_too_large
+from trizone.dynamo.errors import ApiError, item_collection_too_large, transaction_conflict
 from trizone.dynamo.regions import is_global
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.indexes import Indexed, IndexEntries, LocalIndexes, global_indexes_of, write_units
 from trizone.storagenode.state.transactions.marks import Marks
-from trizone.storagenode.state.writes.evaluation import Changed, OldItem
+from trizone.storagenode.state.writes.decisions import failure
+from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_write
 from trizone.storagenode.state.writes.item_collections import ItemCollections
-from trizone.storagenode.state.writes.metering import UNMETERED, IndexRowCosts, WriteCost
+from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
+from trizone.storagenode.state.writes.results import Write
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store
 
 _MISSING = OldItem(None, 0)
-
-
-class WriteEffect(msgspec.Struct, frozen=True):
-    """A change's reply, the growth of its item collection in bytes (0 without a collection), and its cost."""
-
-    reply: storage_pb2.WriteReply
-    growth: int
-    cost: WriteCost
 
 
 class Items:
@@ -48,11 +41,7 @@ class Items:
         """Set the schema that writes are evaluated under."""
         self.schema, self.local_indexes, self._global_indexes = schema, local, global_indexes_of(schema)
         self._keeps_tombstones = is_global(schema)
-
-    @property
-    def is_indexed(self) -> bool:
-        """Whether the table has indexes, which affect a write's outcome."""
-        return self.local_indexes is not None or self._global_indexes is not None
+        self._indexed = None if local is None and self._global_indexes is None else schema
 
     def current(self, key: bytes) -> tuple[OldItem, int]:
         """The item after all writes in flight, and the position of the last such write (0: none)."""
@@ -62,37 +51,48 @@ class Items:
         stored = self._store.get(key)
         return _MISSING if stored is None else OldItem(stored, codec.opened(key, stored)[0]), 0
 
-    def effect(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect | ApiError:
-        """The effect of a client's change, or an error if the item collection is full."""
-        effect = self._measure(key, old, changed)
+    def evaluate(self, operation: ItemWrite, brief: bool) -> Write:
+        """Evaluate a client's write, and change nothing. `brief`: nobody asks for index units. Raises CorruptItem."""
+        key = operation.key
+        mark, marked_at = self.marks.current(key)
+        if mark is not None:
+            return _refused(key, _MISSING, transaction_conflict(), marked_at)
+        old, resting_on = self.current(key)
+        outcome = decide_write(operation, old, self._indexed)
+        if isinstance(outcome, Refused):
+            return _refused(key, old, outcome.error, resting_on)
+        new_size = outcome.size if isinstance(outcome, Changed) else old.size
+        write = Write(key, capacity.write_units(old.size, new_size), (), old, outcome, new_size, resting_on)
+        if isinstance(outcome, Changed):
+            if outcome.attributes:
+                _reply(write).attributes = outcome.attributes
+            if self._indexed is not None:
+                self._add_indexes(write, outcome, brief)
         if self.local_indexes is not None:
-            if not self.collections.may_grow(key, effect.growth):
-                return item_collection_too_large()
-            effect.reply.collection_size = self.collections.size(key) + effect.growth
-        return effect
+            if not self.collections.may_grow(key, write.growth):
+                return _refused(key, old, item_collection_too_large(), self.collections.rests_on(key))
+            _reply(write).collection_size = self.collections.size(key) + write.growth
+        return write
 
-    def charge_promised(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect:
-        """Charge a change that no limit may refuse, and return its effect."""
-        effect = self._measure(key, old, changed)
-        self.meter.charge_promised(effect.cost)
-        return effect
+    def charge_promised(self, key: bytes, old: OldItem, changed: Changed) -> int:
+        """Charge a change that no limit may refuse. Returns the growth of its item collection."""
+        write = Write(key, capacity.write_units(old.size, changed.size), (), old, changed, changed.size, 0)
+        self._add_indexes(write, changed, True)
+        self.meter.charge_promised(write)
+        return write.growth
 
-    def _measure(self, key: bytes, old: OldItem, changed: Changed) -> WriteEffect:
-        old_size, growth = old.size, 0
-        reply = storage_pb2.WriteReply(attributes=changed.attributes, old_size=old_size, new_size=changed.size)
-        units = capacity.write_units(old_size, changed.size)
-        index_rows: IndexRowCosts = ()
-        if self._global_indexes is not None:
-            before, after = _indexed(self._global_indexes, key, old, changed)
-            reply.global_index_units.extend(write_units(before, after))
+    def _add_indexes(self, write: Write, changed: Changed, brief: bool) -> None:
+        """Add what the change costs in the indexes, and by how much its item collection grows."""
+        if self._global_indexes is not None and (self.meter.throttles or not brief):
+            before, after = _indexed(self._global_indexes, write.key, write.old, changed)
+            _reply(write).global_index_units.extend(write_units(before, after))
             if self.meter.throttles:
-                index_rows = self._global_indexes.row_costs(before, after)
+                write.index_rows = self._global_indexes.row_costs(before, after)
         if self.local_indexes is not None:
-            before, after = _indexed(self.local_indexes, key, old, changed)
-            growth, local_units = after.size - before.size, write_units(before, after)
-            reply.local_index_units.extend(local_units)
-            units += sum(local_units)
-        return WriteEffect(reply, growth, WriteCost(key, units, index_rows))
+            before, after = _indexed(self.local_indexes, write.key, write.old, changed)
+            write.growth, units = after.size - before.size, write_units(before, after)
+            _reply(write).local_index_units.extend(units)
+            write.units += sum(units)
 
     def growth(self, key: bytes, changed: Changed) -> int:
         """By how many bytes a change makes the item collection grow; 0 where there is none."""
@@ -146,6 +146,19 @@ class Items:
         if stored is not None:
             codec.verify(key, stored)
         return stored
+
+
+def _refused(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> Write:
+    """Of the failures, DynamoDB charges only a failed condition."""
+    units = capacity.write_units(old.size, 0) if error.type == CONDITION_FAILED else 0
+    return Write(key, units, (), old, Refused(error), old.size, resting_on, failure(error, old.size))
+
+
+def _reply(write: Write) -> storage_pb2.WriteReply:
+    """The result of a successful write, to add details to."""
+    write.detail = reply = write.result()
+    assert isinstance(reply, storage_pb2.WriteReply)
+    return reply
 
 
 def _indexed(indexes: IndexEntries, key: bytes, old: OldItem, changed: Changed) -> tuple[Indexed, Indexed]:

@@ -9,10 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 
-from trizone.cluster.requests.older_writes import writes_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
-from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.projection import project
@@ -22,33 +20,25 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.state.applying import WriteBatchBuilder, last_delete
 from trizone.storagenode.state.changes.readers import load_readers
 from trizone.storagenode.state.commands import codec as commands
-from trizone.storagenode.state.commands.writes import encode_transact
+from trizone.storagenode.state.commands.transactions import Mark
 from trizone.storagenode.state.expiry import load_expiry
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.state.indexes import LocalIndexes, local_indexes_of
-from trizone.storagenode.state.items import Items, WriteEffect
+from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.lineage import load_lineage
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.state.regional import Regional
 from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import StaleReads
-from trizone.storagenode.state.transactions.groups import TransactionGroups
-from trizone.storagenode.state.transactions.marks import Mark
-from trizone.storagenode.state.transactions.steps import Transactions
-from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, Repeat, Result, failure
-from trizone.storagenode.state.writes.deduplication import Deduplication, reply_from
+from trizone.storagenode.state.transactions.finishing import finish
+from trizone.storagenode.state.transactions.tokens import Tokens
+from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, Repeat
+from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import (
     Changed,
-    Outcome,
-    Refused,
-    decide_delete,
-    decide_put,
-    decide_update,
 )
 from trizone.storagenode.state.writes.item_collections import ITEM_COLLECTION_BYTES_MAX
-from trizone.storagenode.state.writes.metering import CONFLICT, UNMETERED
-from trizone.storagenode.state.writes.multi_writes import MultiWrites
-from trizone.storagenode.state.writes.results import unwritten_cost
+from trizone.storagenode.state.writes.pipeline import WriteRun
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA, Applied, Store, WriteBatch
 
@@ -71,11 +61,9 @@ class PartitionMachine:
         self._stale = stale or StaleReads()
         self._stale.forget(store)
         self.items = items = Items(store, item_collection_bytes_max)
-        known = Deduplication(store, items.in_flight, None if parent is None else parent.deduplication)
-        self.deduplication: Deduplication = known
-        self._transactions = Transactions(store, items, known.proposed)
-        self._multi_writes = MultiWrites(items, self._transactions.tokens, known)
-        self._groups = TransactionGroups(items, self._transactions, known)
+        known = None if parent is None else parent.deduplication
+        self.deduplication: Deduplication = Deduplication(store, items.in_flight, known)
+        self._tokens = Tokens(store, items.in_flight)
         self._last_delete = last_delete(store)
         schema = store.meta(SCHEMA)
         self._applied_schema = None if schema is None else decode_table(schema)
@@ -109,85 +97,21 @@ class PartitionMachine:
 
     # --- writes, on the leader ---
 
-    def decide(self, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
-        """Evaluate a write. If the result is a proposal, the caller must propose it immediately, at `position`.
+    def decide(self, request: storage_pb2.Request, wall_ms: int, position: int, first: int = 0) -> Decision:
+        """Evaluate a write request's calls from index `first` on, as many as share one decision.
 
-        Raises CorruptItem when the item's row fails its checksum.
+        The caller must propose a proposal immediately, at `position`. Raises CorruptItem for a damaged row.
         """
-        kind = request.WhichOneof("operation")
-        if kind == "writes" and request.writes.operation_ids:
-            return self._multi_writes.decide(request.writes, 0, wall_ms, position)
-        if kind == "prepares":
-            return self._groups.prepare(request.prepares, wall_ms, position)
-        if kind == "commits":
-            return self._groups.commit(request.commits, wall_ms, position)
-        if kind == "finish":  # not deduplicated: its effect depends on earlier entries, so a repeat may matter
-            return self._transactions.decide(request, wall_ms, position)
-        return self._decide_once(request, kind, wall_ms, position)
-
-    def _decide_once(self, request: storage_pb2.Request, kind: str, wall_ms: int, position: int) -> Decision:
-        """Evaluate a request with one operation id, unless it is a retry."""
-        if joined := self.deduplication.in_flight.get(request.operation_id):
-            position_of_first, first = joined
-            reply = first if isinstance(first, Result) else reply_from(first, request.operation_id)
-            return Answer(reply, position_of_first)
-        if (applied_at := self.deduplication.applied.find(request.operation_id)) is not None:
-            return Repeat(applied_at)
-        if kind == "index_write":
-            return self._index_rows.decide(request.index_write, position)
-        if kind == "regional_write":
-            return self._regional.decide(request.regional_write, wall_ms, position)
-        if (
-            answered := self.deduplication.unwritten.find(
-                request.operation_id, self._store.applied().position, request.request_id
-            )
-        ) is not None:
-            return answered
-        if kind == "writes":
-            decision: Decision = self._multi_writes.decide(request.writes, request.operation_id, wall_ms, position)
-        elif kind in {"batch", "transact"}:  # sent below the feature level, so followers may not know WRITES
-            writes = writes_of(request)
-            decision = self._multi_writes.decide(writes, request.operation_id, wall_ms, position, encode_transact)
-        elif kind == "prepare":
-            if inherited := self.deduplication.inherited_answer(request.prepare.single_round_id, self.applied.position):
-                return inherited
-            decision = self._transactions.decide(request, wall_ms, position)
-        else:
-            decision = self._decide_single(request, kind, wall_ms, position)
-        if isinstance(decision, Answer):
-            self.deduplication.unwritten.add(request.operation_id, decision, request.request_id)
-        return decision
-
-    def _decide_single(self, request: storage_pb2.Request, kind: str, wall_ms: int, position: int) -> Propose | Answer:
-        key: bytes = getattr(request, kind).key
-        meter = UNMETERED if request.unmetered else self.items.meter
-        if self.items.marks and (conflict := self._transactions.conflict(key)) is not None:
-            meter.count_failure(CONFLICT)
-            return conflict
-        old, resting_on = self.items.current(key)
-        if kind == "put":
-            outcome: Outcome = decide_put(request.put, old)
-        elif kind == "update":
-            outcome = decide_update(request.update, old, self.schema)
-        else:
-            outcome = decide_delete(request.delete, old)
-        if isinstance(outcome, Changed):
-            effect = self.items.effect(key, old, outcome)
-            if isinstance(effect, ApiError):
-                return Answer(failure(effect, old.size), self.items.collections.rests_on(key))
-            if (throttled := meter.admit(effect.cost)) is not None:
-                return Answer(throttled, 0, throttled=True)
-            return self._propose(request.operation_id, key, outcome, effect, self.items.next_stamp(wall_ms), position)
-        cost = unwritten_cost(key, old, outcome.error if isinstance(outcome, Refused) else None)
-        if cost is not None and (throttled := meter.admit(cost)) is not None:
-            return Answer(throttled, 0, throttled=True)
-        if isinstance(outcome, Refused):
-            meter.count_failure(outcome.error.type)
-            return Answer(failure(outcome.error, old.size), resting_on)
-        reply = storage_pb2.WriteReply(attributes=outcome.attributes, old_size=old.size)
-        if self.items.local_indexes is not None:
-            reply.collection_size = self.items.collections.size(key)
-        return Answer(reply, resting_on)
+        match request.WhichOneof("operation"):
+            case "finish":
+                return finish(self.items, [request.finish], wall_ms, position)
+            case "commits":
+                return finish(self.items, request.commits.commits[first:], wall_ms, position)
+            case "index_write":
+                return self._index_rows.decide(request.index_write, position)
+            case "regional_write":
+                return self._regional.decide(request.regional_write, wall_ms, position)
+        return WriteRun(self.items, self._tokens, self.deduplication, request, wall_ms, position).decide(first)
 
     def expire(self, key: bytes, wall_ms: int, position: int) -> Propose | None:
         """The delete of an expired item, or None if it has not expired or a transaction holds it.
@@ -202,26 +126,10 @@ class PartitionMachine:
         if time is None or not is_expired(time, wall_ms // 1000):
             return None
         deleted = Changed(None, 0, b"")
-        effect = self.items.charge_promised(key, old, deleted)
-        return self._propose(
-            0, key, deleted, effect, self.items.next_stamp(wall_ms), position, codec.WRITTEN_BY_SERVICE
-        )
-
-    def _propose(
-        self,
-        operation_id: int,
-        key: bytes,
-        changed: Changed,
-        effect: WriteEffect,
-        stamp: int,
-        position: int,
-        flags: int = 0,
-    ) -> Propose:
-        stored = self.items.put_in_flight(key, changed, effect.growth, stamp, position, flags)
-        reply = effect.reply
-        self.deduplication.proposed(operation_id, position, reply)
-        payload = commands.encode_write(operation_id, key, stored, reply.old_size, reply.SerializeToString())
-        return Propose(payload, reply)
+        growth, stamp = self.items.charge_promised(key, old, deleted), self.items.next_stamp(wall_ms)
+        stored = self.items.put_in_flight(key, deleted, growth, stamp, position, codec.WRITTEN_BY_SERVICE)
+        reply = storage_pb2.WriteReply(old_size=old.size)
+        return Propose(commands.encode_write(0, key, stored, old.size, reply.SerializeToString()), reply)
 
     def propose_schema(self, table: Table) -> bytes:
         """The payload that makes `table` the schema. Later requests are validated against it."""

@@ -127,7 +127,7 @@ class Regional:
         old, _ = self._items.current(row.key)
         gone = row.deleted
         changed = Changed(None if gone else row.body, 0 if gone else row.size, b"")
-        growth = self._items.charge_promised(row.key, old, changed).growth
+        growth = self._items.charge_promised(row.key, old, changed)
         stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
         self._items.observe_stamp(row.stamp)
         return RegionalRow(row.key, stored, old.size)

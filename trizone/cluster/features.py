@@ -66,6 +66,9 @@ class Feature(IntEnum):
     FIRST_LEADERS = 14
     """A new partition's record names its first leader. An older founder could vote for another one in that epoch."""
 
+    PARTIAL_REPLIES = 15
+    """Nodes answer a group in parts of bounded size, so routers also group deletes and writes that return items."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

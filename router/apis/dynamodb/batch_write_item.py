@@ -12,6 +12,7 @@ import orjson
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
 from trizone.cluster.requests.call import StalePlanError
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.indexes import check_put_size
@@ -21,7 +22,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
 from trizone.router.access.permissions import on_batch_write
 from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of, collection, consumed
+from trizone.router.consumed import body_of, collection, consumed, is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
 from trizone.router.items.members import batch_items
@@ -81,8 +82,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         groups = _grouped(places, context.executor.topology)
 
         async def run() -> bytes:
-            results = await context.executor.call_all([_call(group, context) for group in groups])
-            counted = "ReturnConsumedCapacity" in body or "ReturnItemCollectionMetrics" in body
+            counted = not is_brief(body)
+            results = await context.executor.call_all([_call(group, context, brief=not counted) for group in groups])
             written = _distribute(_by_member(groups, results, counted=counted), writes, tables, counted=counted)
             return _body(body, tables, written)
 
@@ -150,13 +151,13 @@ def _grouped(places: list[_WriteTarget], topology: Topology) -> list[list[_Write
     return groups
 
 
-def _call(group: list[_WriteTarget], context: RequestContext) -> Call:
+def _call(group: list[_WriteTarget], context: RequestContext, *, brief: bool) -> Call:
     """The call for one group. A group of one is sent as a single write.
 
     A member has the same operation id in any group, so a batch that is regrouped after a split writes nothing twice.
     """
     first, write = group[0], group[0].write
-    operation: storage_pb2.Put | storage_pb2.Delete | storage_pb2.Writes
+    operation: PlainPut | storage_pb2.Delete | storage_pb2.Writes
     if len(group) > 1:
         operation = storage_pb2.Writes(
             keys=[place.row for place in group],
@@ -165,7 +166,7 @@ def _call(group: list[_WriteTarget], context: RequestContext) -> Call:
             sizes=[place.write.size for place in group],
         )
     elif write.put:
-        operation = storage_pb2.Put(key=first.row, item=dump(write.item), size=write.size)
+        operation = PlainPut(first.row, dump(write.item), write.size)
     else:
         operation = storage_pb2.Delete(key=first.row)
     return Call(
@@ -174,6 +175,7 @@ def _call(group: list[_WriteTarget], context: RequestContext) -> Call:
         operation,
         context.operation_id(first.index),
         request_id=context.request_id,
+        brief=brief,
     )
 
 

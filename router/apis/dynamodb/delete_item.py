@@ -13,6 +13,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.access.permissions import on_item
 from trizone.router.api import OperationSpec
+from trizone.router.consumed import is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.conditions import check_return_values, wire_condition
@@ -44,7 +45,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             condition=wire_condition(compiled, body),
             return_old=body.get("ReturnValues") == "ALL_OLD",
         )
-        call = Call(table, row, delete, context.operation_id(), request_id=context.request_id)
+        call = Call(table, row, delete, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

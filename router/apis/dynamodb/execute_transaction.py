@@ -14,7 +14,7 @@ from trizone.dynamo.values import AttributeValue
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
 from trizone.router.api import OperationSpec
 from trizone.router.apis.dynamodb.transact_write_items import identity_of, payload_of
-from trizone.router.consumed import body_of
+from trizone.router.consumed import body_of, is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import statement_items
@@ -156,7 +156,7 @@ def _plan_writes(
 
     async def run() -> bytes:
         try:
-            outcome = await Coordinator(context, members, identity).run()
+            outcome = await Coordinator(context, members, identity, brief=is_brief(body)).run()
         except ApiError as error:
             raise _with_duplicates(error, writes) from None
         return body_of(b',"Responses":[]', write_capacity(members, outcome, body.get("ReturnConsumedCapacity")))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.cluster.requests.call import PlainPut
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -16,6 +16,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump
 from trizone.router.access.permissions import on_item
 from trizone.router.api import OperationSpec
+from trizone.router.consumed import is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.conditions import check_return_values, wire_condition
@@ -56,7 +57,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
             if condition is not None:
                 put.condition.CopyFrom(condition)
-        call = Call(table, key, put, context.operation_id(), request_id=context.request_id)
+        call = Call(table, key, put, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
         return Single(call, lambda reply: write_body(reply, body, table, item))
 
     return with_table(context, body["TableName"], for_table)

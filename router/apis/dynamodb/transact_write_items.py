@@ -21,7 +21,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, dump
 from trizone.router.access.permissions import on_transaction
 from trizone.router.api import OperationSpec
-from trizone.router.consumed import body_of
+from trizone.router.consumed import body_of, is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import Weight
 from trizone.router.items.conditions import wire_condition, wire_update
@@ -69,7 +69,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, "TransactItems"))
 
         async def run() -> bytes:
-            outcome = await Coordinator(context, members, identity).run()
+            outcome = await Coordinator(context, members, identity, brief=is_brief(body)).run()
             return body_of(
                 write_capacity(members, outcome, body.get("ReturnConsumedCapacity")),
                 collections(members, outcome, body.get("ReturnItemCollectionMetrics")),

@@ -13,6 +13,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item
 from trizone.router.access.permissions import on_item
 from trizone.router.api import OperationSpec
+from trizone.router.consumed import is_brief
 from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.conditions import wire_update
@@ -43,7 +44,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 raise update_too_large()
         row = row_key(table.keys, table.attribute_types, key)
         update = wire_update(row, key, compiled, body)
-        call = Call(table, row, update, context.operation_id(), request_id=context.request_id)
+        call = Call(table, row, update, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

@@ -11,7 +11,7 @@ from itertools import islice
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.state.transactions.marks import Mark
+from trizone.storagenode.state.commands.transactions import Mark
 
 PREPARES, COMMITS = 14, 15
 

@@ -36,10 +36,16 @@ class OnCommit(IntEnum):
 _ON_COMMIT = tuple(OnCommit)
 
 
-class MarkedItem(msgspec.Struct, frozen=True):
-    """A marked item and its pending write. `body` is canonical JSON, set only for PUT."""
+class Mark(msgspec.Struct, frozen=True, array_like=True):
+    """The lock that one transaction attempt holds on an item.
 
-    key: bytes
+    `transaction` is the key of the row in the ledger, `stamp` the partition's clock at the prepare. `body` is
+    canonical JSON, set only for PUT. PREPARES entries store the fields in this order.
+    """
+
+    transaction: bytes
+    attempt: bytes
+    stamp: int
     on_commit: OnCommit
     old_size: int
     size: int
@@ -47,13 +53,11 @@ class MarkedItem(msgspec.Struct, frozen=True):
 
 
 class PrepareCommand(msgspec.Struct, frozen=True):
-    """Marks on all these items."""
+    """The marks of one attempt, by row key."""
 
     operation_id: int
     stamp: int
-    transaction: bytes
-    attempt: bytes
-    items: tuple[MarkedItem, ...]
+    marks: dict[bytes, Mark]
     reply: bytes
 
 
@@ -68,36 +72,27 @@ class FinishCommand(msgspec.Struct, frozen=True):
 
 def encode_prepare(command: PrepareCommand) -> bytes:
     """The payload of a PREPARE entry."""
-    head = _PREPARE.pack(
-        _FORMAT_VERSION,
-        PREPARE,
-        command.operation_id,
-        command.stamp,
-        command.transaction,
-        command.attempt,
-        len(command.items),
-    )
-    parts = [head]
-    for item in command.items:
-        parts += (
-            _MARKED.pack(item.on_commit, item.old_size, item.size, len(item.key), len(item.body)),
-            item.key,
-            item.body,
-        )
+    marks = command.marks
+    first = next(iter(marks.values()))
+    identity = command.operation_id, command.stamp, first.transaction, first.attempt
+    parts = [_PREPARE.pack(_FORMAT_VERSION, PREPARE, *identity, len(marks))]
+    for key, mark in marks.items():
+        parts += (_MARKED.pack(mark.on_commit, mark.old_size, mark.size, len(key), len(mark.body)), key, mark.body)
     return b"".join((*parts, command.reply))
 
 
 def decode_prepare(payload: bytes) -> PrepareCommand:
     """The command in the payload of a PREPARE entry."""
     _, _, operation_id, stamp, transaction, attempt, count = _PREPARE.unpack_from(payload)
-    items, at = [], _PREPARE.size
+    marks, at = {}, _PREPARE.size
     for _ in range(count):
         on_commit, old_size, size, key_length, body_length = _MARKED.unpack_from(payload, at)
         key_at = at + _MARKED.size
         body_at = key_at + key_length
         at = body_at + body_length
-        items.append(MarkedItem(payload[key_at:body_at], _ON_COMMIT[on_commit], old_size, size, payload[body_at:at]))
-    return PrepareCommand(operation_id, stamp, transaction, attempt, tuple(items), payload[at:])
+        key, body = payload[key_at:body_at], payload[body_at:at]
+        marks[key] = Mark(transaction, attempt, stamp, _ON_COMMIT[on_commit], old_size, size, body)
+    return PrepareCommand(operation_id, stamp, marks, payload[at:])
 
 
 def encode_finish(commit: bool, stamp: int, attempt: bytes, keys: Sequence[bytes]) -> bytes:

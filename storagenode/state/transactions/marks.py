@@ -11,43 +11,25 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import TypeAlias
 
-import msgspec
-
-from trizone.storagenode.state.commands.transactions import OnCommit, PrepareCommand
+from trizone.storagenode.state.commands.transactions import Mark, OnCommit
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
+from trizone.storagenode.state.writes.evaluation import Changed, Outcome
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
 
 _ROW = struct.Struct("<16s16sQBII")
 
 
-class Mark(msgspec.Struct, frozen=True, array_like=True):
-    """The lock that one transaction attempt holds on an item.
-
-    `transaction` is the key of the row in the ledger, `stamp` the partition's clock at the prepare; the rest as in
-    `transaction_commands.MarkedItem`. PREPARES entries store the fields in this order.
-    """
-
-    transaction: bytes
-    attempt: bytes
-    stamp: int
-    on_commit: OnCommit
-    old_size: int
-    size: int
-    body: bytes
-
-
 Changes: TypeAlias = dict[bytes, Mark | None]
 """Row key → its new mark, or None to remove the mark."""
 
 
-def marks_of(command: PrepareCommand) -> dict[bytes, Mark]:
-    """The marks that a PREPARE sets, by row key."""
-    transaction, attempt, stamp = command.transaction, command.attempt, command.stamp
-    return {
-        item.key: Mark(transaction, attempt, stamp, item.on_commit, item.old_size, item.size, item.body)
-        for item in command.items
-    }
+def mark_of(transaction: bytes, attempt: bytes, stamp: int, old_size: int, outcome: Outcome) -> Mark:
+    """The mark that holds a successful write until the commit."""
+    if not isinstance(outcome, Changed):
+        return Mark(transaction, attempt, stamp, OnCommit.NOTHING, old_size, old_size, b"")
+    action = OnCommit.DELETE if outcome.body is None else OnCommit.PUT
+    return Mark(transaction, attempt, stamp, action, old_size, outcome.size, outcome.body or b"")
 
 
 def encode_mark(mark: Mark) -> bytes:

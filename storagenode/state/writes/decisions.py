@@ -1,4 +1,4 @@
-"""The possible decisions of a partition on a write request."""
+"""The possible decisions of a partition on the next `calls` of a write request."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ class Propose(msgspec.Struct, frozen=True):
 
     payload: bytes
     reply: Result
+    calls: int = 1
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -29,21 +30,18 @@ class Answer(msgspec.Struct, frozen=True):
     throttled: bool = False
     attempts: tuple[str, ...] = ()
     """The HTTP request ids for which a remembered throttle holds. A client's retry has a new one."""
+    calls: int = 1
 
 
 class Repeat(msgspec.Struct, frozen=True):
     """This operation was applied before, at this position of the log, whose entry holds the answer."""
 
     position: int
-    operation_id: int = 0
-    """The entry's id for the operation, if it differs from the request's."""
+    operation_id: int
+    calls: int = 1
 
 
-class Separately(msgspec.Struct, frozen=True):
-    """The request's writes cannot share an entry, for example because one is a retry: decide each as a single write."""
-
-
-Decision: TypeAlias = Propose | Answer | Repeat | Separately
+Decision: TypeAlias = Propose | Answer | Repeat
 
 
 def failure(error: ApiError, size: int) -> storage_pb2.Failure:

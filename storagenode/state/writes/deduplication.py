@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import takewhile
 
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.commands.codec import Command, WriteCommand
@@ -10,8 +11,10 @@ from trizone.storagenode.state.commands.transaction_groups import PreparesComman
 from trizone.storagenode.state.commands.transactions import PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
+from trizone.storagenode.state.writes.calls import WriteCall
 from trizone.storagenode.state.writes.decisions import Answer, Repeat, Result
 from trizone.storagenode.state.writes.operation_ids import OperationIds
+from trizone.storagenode.state.writes.results import result_at
 from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import Store
 
@@ -21,6 +24,7 @@ class Deduplication:
 
     def __init__(self, store: Store, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
         """A new child copies its `parent`: reading millions of ids from the store would take seconds."""
+        self._store = store
         self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()
         self.unwritten: UnwrittenAnswers = UnwrittenAnswers() if parent is None else parent.unwritten.copy()
         self.applied: OperationIds = OperationIds() if parent is None else parent.applied.copy()
@@ -28,34 +32,37 @@ class Deduplication:
             for row in store.operation_ids():
                 self.applied.add_all(*row)
 
-    def knows_any(self, operation_ids: Sequence[int]) -> bool:
-        """Whether any of these operations is a retry."""
-        return (
-            not self.in_flight.keys().isdisjoint(operation_ids)
-            or self.applied.knows_any(operation_ids)
-            or self.unwritten.knows_any(operation_ids)
-        )
+    def earlier_answer(self, call: WriteCall, request_id: str) -> Repeat | Answer | None:
+        """The first answer, if the call is a retry. `request_id` is that of its HTTP request."""
+        operation_id, applied = call.operation_id, self._store.applied().position
+        if joined := self.in_flight.get(operation_id):
+            position, first = joined
+            return Answer(first if isinstance(first, Result) else reply_from(first, operation_id), position)
+        if (applied_at := self.applied.find(operation_id)) is not None:
+            return Repeat(applied_at, operation_id)
+        if (answer := self.unwritten.find(operation_id, applied, request_id)) is not None:
+            return answer
+        if isinstance(call.transaction, storage_pb2.Prepare):  # an ancestor may have run the whole transaction
+            whole = call.transaction.single_round_id
+            applied_at = self.applied.find(whole)
+            return self.unwritten.find(whole, applied) if applied_at is None else Repeat(applied_at, whole)
+        return None
 
-    def inherited_answer(self, operation_id: int, applied: int) -> Repeat | Answer | None:
-        """The first answer of an operation that an ancestor decided, so that it cannot be in flight."""
-        position = self.applied.find(operation_id)
-        return self.unwritten.find(operation_id, applied) if position is None else Repeat(position, operation_id)
+    def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
+        """The calls up to the first that may have an earlier answer."""
+        return takewhile(lambda call: not self._knows_any([call]), calls) if self._knows_any(calls) else calls
 
-    def proposed(self, operation_id: int, position: int, reply: Result) -> None:
-        """Record an operation in flight, so that a retry shares its reply. Id 0 means no operation."""
-        if operation_id:
-            self.in_flight[operation_id] = (position, reply)
+    def _knows_any(self, calls: Sequence[WriteCall]) -> bool:
+        ids = [call.operation_id for call in calls]
+        ids += [call.transaction.single_round_id for call in calls if type(call.transaction) is storage_pb2.Prepare]
+        return not self.in_flight.keys().isdisjoint(ids) or self.applied.knows_any(ids) or self.unwritten.knows_any(ids)
 
-    def proposed_all(
-        self, operation_ids: Sequence[int], command: WritesCommand | PreparesCommand, position: int
+    def proposed(
+        self, operation_ids: Sequence[int], done: Result | WritesCommand | PreparesCommand, position: int
     ) -> None:
-        """Record the operations of an entry in flight. Their replies are built only if a retry arrives."""
-        self.in_flight.update(dict.fromkeys(operation_ids, (position, command)))
-
-    def answered_each(self, operation_ids: Sequence[int], reply: storage_pb2.TransactReply, resting_on: int) -> None:
-        """Record the results of writes that needed no entry."""
-        for index, operation_id in enumerate(operation_ids):
-            self.unwritten.add(operation_id, Answer(_result_at(reply, index), resting_on))
+        """Record operations in flight, so that a retry shares their reply. A command's is built only for a retry."""
+        self.in_flight.update(dict.fromkeys(operation_ids, (position, done)))
+        self.in_flight.pop(0, None)  # stands for no operation
 
 
 def reply_from(command: Command, operation_id: int) -> Result | storage_pb2.Failure:
@@ -67,12 +74,5 @@ def reply_from(command: Command, operation_id: int) -> Result | storage_pb2.Fail
     assert isinstance(command, PrepareCommand | WritesCommand), "an operation id stands for a write"
     reply = storage_pb2.TransactReply.FromString(command.reply)
     if isinstance(command, WritesCommand) and command.operation_ids:
-        return _result_at(reply, command.operation_ids.index(operation_id))
+        return result_at(reply, command.operation_ids.index(operation_id))
     return reply
-
-
-def _result_at(reply: storage_pb2.TransactReply, index: int) -> storage_pb2.WriteReply | storage_pb2.Failure:
-    if not reply.results:
-        return storage_pb2.WriteReply(old_size=reply.old_sizes[index], new_size=reply.new_sizes[index])
-    result = reply.results[index]
-    return result.failure if result.HasField("failure") else result.write

@@ -10,6 +10,7 @@ from typing import TypeAlias
 import msgspec
 import orjson
 
+from trizone.cluster.requests.writes import ItemWrite, PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError, condition_failed
@@ -50,8 +51,6 @@ class Changed(msgspec.Struct, frozen=True):
 
 class Unchanged(msgspec.Struct, frozen=True):
     """Accepted without a change: nothing to delete, nothing to remove from."""
-
-    attributes: bytes = b""
 
 
 class Refused(msgspec.Struct, frozen=True):
@@ -111,17 +110,15 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     return Changed(body, size, _returned(update.return_values, old, before, body, result))
 
 
-def decide_action(action: storage_pb2.Action, old: OldItem, table: Table | None) -> Outcome:
-    """Any of the four kinds. `table` is as for `decide_update`."""
-    match action.WhichOneof("action"):
-        case "update":
-            return decide_update(action.update, old, table)
-        case "put":
-            return decide_put(action.put, old)
-        case "delete":
-            return decide_delete(action.delete, old)
-        case _:
-            return decide_check(action.check, old)
+def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome:
+    """Any kind of write. `table` is as for `decide_update`."""
+    if isinstance(write, PlainPut):
+        return Changed(write.item, write.size, b"")
+    if isinstance(write, storage_pb2.Put):
+        return decide_put(write, old)
+    if isinstance(write, storage_pb2.Update):
+        return decide_update(write, old, table)
+    return decide_delete(write, old) if isinstance(write, storage_pb2.Delete) else decide_check(write, old)
 
 
 def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refused | None:

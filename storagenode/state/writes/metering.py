@@ -20,12 +20,15 @@ IndexRowCosts: TypeAlias = Sequence[tuple[int, bytes, float]]
 """For each changed row of a global index: the index's table id, the row key and the write units."""
 
 
-class WriteCost(msgspec.Struct, frozen=True):
-    """`units` are those of the table and its local indexes. `index_rows` are known only if the meter `throttles`."""
+class WriteCost(msgspec.Struct):
+    """`units` are those of the table and its local indexes; with 0 the write is free and never throttled.
+
+    `index_rows` are known only if the meter `throttles`.
+    """
 
     key: bytes
     units: float
-    index_rows: IndexRowCosts = ()
+    index_rows: IndexRowCosts
 
 
 class WriteMeter:
@@ -33,24 +36,9 @@ class WriteMeter:
 
     throttles = False
 
-    def admit(self, cost: WriteCost) -> storage_pb2.Failure | None:
-        """Charge a write, or return the failure that throttles it."""
+    def admit(self, costs: Sequence[WriteCost], *, records_refusal: bool = True) -> storage_pb2.Failure | None:
+        """Charge all writes of a call, or none and return the failure that throttles them."""
         return None
-
-    def admit_all(self, costs: Sequence[WriteCost]) -> storage_pb2.Failure | None:
-        """Charge all writes of a transaction, or none."""
-        return None
-
-    def covers(self, costs: Sequence[WriteCost]) -> bool:
-        """Whether all these writes can be charged without debt, so that none needs its own admission."""
-        return True
-
-    def charge(self, costs: Sequence[WriteCost]) -> None:
-        """Charge admitted writes."""
-
-    def charge_plain(self, keys: Sequence[bytes], units: Sequence[float], *, if_covered: bool) -> bool:
-        """`covers`, if asked for, and `charge` for a table without indexes. Returns whether it has charged."""
-        return True
 
     def charge_promised(self, cost: WriteCost) -> None:
         """Charge a write that cannot be refused: an expiry, or a change from another region."""

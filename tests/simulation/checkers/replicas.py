@@ -19,9 +19,8 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand
 from trizone.storagenode.state.commands.regions import RegionalCommand
 from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, PreparesCommand
-from trizone.storagenode.state.commands.transactions import FinishCommand, MarkedItem, OnCommit, PrepareCommand
+from trizone.storagenode.state.commands.transactions import FinishCommand, Mark, OnCommit, PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
-from trizone.storagenode.state.transactions.marks import Mark
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import SCHEMA
 
@@ -262,7 +261,7 @@ def _kept_entries(cluster: SimulatedCluster, hosted: HostedReplica) -> tuple[Ent
 
 def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
     """What the log says of items, those of transactions included: row key, stored bytes or a tombstone, position."""
-    marks: dict[bytes, MarkedItem | Mark] = {}
+    marks: dict[bytes, Mark] = {}
     for entry in entries:
         if entry.kind != NORMAL:
             continue
@@ -273,9 +272,7 @@ def writes(entries: tuple[Entry, ...]) -> Iterator[tuple[bytes, bytes, int]]:
                 yield from ((row.key, row.stored, entry.position) for row in command.rows)
             case WritesCommand() as command:
                 yield from ((key, stored, entry.position) for key, stored, _ in command.rows)
-            case PrepareCommand() as command:
-                marks.update({item.key: item for item in command.items})
-            case PreparesCommand() as command:
+            case PrepareCommand() | PreparesCommand() as command:
                 marks.update(command.marks)
             case FinishCommand() | CommitsCommand() as command:
                 grouped = isinstance(command, CommitsCommand)

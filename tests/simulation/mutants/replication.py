@@ -250,11 +250,9 @@ def refuse_without_a_lease() -> Iterator[None]:
     """A leader's refusals, which rest on its state as reads do, need no lease."""
 
     def make(original: Any) -> Any:
-        def write(
-            self: WriteHandler, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder
-        ) -> bool:
+        def write(self: WriteHandler, hosted: HostedReplica, *arguments: Any) -> bool:
             with patch.object(hosted, "holds_lease", lambda: True):
-                done: bool = original(self, hosted, request, responder)
+                done: bool = original(self, hosted, *arguments)
                 return done
 
         return write
@@ -313,12 +311,12 @@ def read_what_is_applied_so_far() -> Iterator[None]:
     """Reads do not look for writes that were answered before they were applied."""
 
     def make(original: Any) -> Any:
-        def handle(self: Dispatcher, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> bool:
+        def handle(self: Dispatcher, hosted: HostedReplica, responder: Responder) -> bool:
             with (
                 patch.object(ApplyQueue, "flush", lambda _: None),
                 patch.object(hosted, "may_read", hosted.holds_lease),
             ):
-                done: bool = original(self, hosted, request, responder)
+                done: bool = original(self, hosted, responder)
                 return done
 
         return handle
@@ -332,8 +330,8 @@ def refuse_by_a_write_under_way() -> Iterator[None]:
     """A refusal that rests on a write under way does not wait for it."""
 
     def make(original: Any) -> Any:
-        def decide(self: PartitionMachine, request: storage_pb2.Request, wall_ms: int, position: int) -> Decision:
-            decision: Decision = original(self, request, wall_ms, position)
+        def decide(self: PartitionMachine, *arguments: Any) -> Decision:
+            decision: Decision = original(self, *arguments)
             if isinstance(decision, Answer) and isinstance(decision.reply, storage_pb2.Failure):
                 return Answer(decision.reply, 0)
             return decision

@@ -17,12 +17,11 @@ from trizone.router.context import RequestContext
 from trizone.router.transactions import reads as transaction_reads
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import Part, Read, judge_reads
-from trizone.storagenode.state.commands.transactions import OnCommit
+from trizone.storagenode.state.commands.transactions import Mark, OnCommit
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.transactions.marks import Mark, Marks
-from trizone.storagenode.state.transactions.steps import Transactions
+from trizone.storagenode.state.transactions.marks import Marks
 from trizone.storagenode.state.transactions.tokens import Tokens
-from trizone.storagenode.state.writes.multi_writes import MultiWrites
+from trizone.storagenode.state.writes.pipeline import WriteRun
 
 MUTANTS: dict[str, Callable[[], AbstractContextManager[None]]] = {}
 
@@ -100,7 +99,13 @@ def reads_of_one_look() -> Iterator[None]:
 @_mutant
 def marks_that_single_writes_ignore() -> Iterator[None]:
     """A put or update goes through a mark."""
-    with patch.object(Transactions, "conflict", lambda _self, _key: None):
+    add = WriteRun._add
+
+    def heedless(self: WriteRun, call: Any) -> Any:
+        with patch.object(Marks, "current", _current if call.transaction else lambda *_: (None, 0)):
+            return add(self, call)
+
+    with patch.object(WriteRun, "_add", heedless):
         yield
 
 
@@ -140,18 +145,13 @@ def tokens_that_are_forgotten() -> Iterator[None]:
 def checks_that_hold_nothing() -> Iterator[None]:
     """A condition check holds when its part is prepared, and nobody hinders others from making it false since."""
 
-    def heedless(original: Callable[..., Any]) -> Callable[..., Any]:
-        def decide(self: Transactions, *arguments: Any) -> Any:
-            with patch.object(Marks, "current", _unless_checked):
-                return original(self, *arguments)
+    decide = WriteRun.decide
 
-        return decide
+    def heedless(self: WriteRun, first: int) -> Any:
+        with patch.object(Marks, "current", _unless_checked):
+            return decide(self, first)
 
-    with (
-        patch.object(Transactions, "conflict", heedless(Transactions.conflict)),
-        patch.object(Transactions, "_decide", heedless(Transactions._decide)),
-        patch.object(MultiWrites, "decide", heedless(MultiWrites.decide)),
-    ):
+    with patch.object(WriteRun, "decide", heedless):
         yield
 
 

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import nullcontext
 from functools import partial
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 
 from tests.simulation.scenarios.scenario import run_scenario
 from tests.simulation.transactions.bursts import Bursts
-from trizone.storagenode.state.items import Items
-from trizone.storagenode.state.transactions import groups as transaction_groups
-from trizone.storagenode.state.transactions.steps import Transactions
+from trizone.storagenode.state.commands.transaction_groups import encode_group
+from trizone.storagenode.state.transactions import finishing
+from trizone.storagenode.state.transactions.marks import Marks
+from trizone.storagenode.state.writes import pipeline
 
 
 def _violations(seed, mutate=nullcontext):
@@ -22,19 +23,25 @@ def _violations(seed, mutate=nullcontext):
 
 @pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 41))])
 def test_each_transaction_is_whole_and_runs_once(seed):
-    with patch.object(transaction_groups, "encode_group", wraps=transaction_groups.encode_group) as encoded:
+    encoded = Mock(wraps=encode_group)
+    with patch.object(pipeline, "encode_group", encoded), patch.object(finishing, "encode_group", encoded):
         assert _violations(seed) == []
     entries = Counter(type(call.args[0]).__name__ for call in encoded.call_args_list)
     assert entries["PreparesCommand"] > 0 < entries["CommitsCommand"]
 
 
-def _release_without_writes(transactions, held, stamp, position, *, commit, release=Transactions.release):
-    release(transactions, held, stamp, position, commit=commit and len({mark.attempt for mark in held.values()}) == 1)
+def _release_without_writes(items, held, stamp, position, *, commit, release=finishing.release):
+    release(items, held, stamp, position, commit=commit and len({mark.attempt for mark in held.values()}) == 1)
+
+
+def _add_despite_marks(run, call, add=pipeline.WriteRun._add):
+    with patch.object(Marks, "current", (lambda *_: (None, 0)) if run._calls else Marks.current):
+        return add(run, call)
 
 
 @pytest.mark.parametrize(
     "mutant",
-    [(Items, "is_marked", lambda *_: False), (Transactions, "release", _release_without_writes)],
+    [(pipeline.WriteRun, "_add", _add_despite_marks), (finishing, "release", _release_without_writes)],
     ids=["prepares ignore marks", "commits in flight are invisible"],
 )
 def test_a_wrong_group_is_found(mutant):

@@ -10,7 +10,6 @@ from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePl
 from trizone.cluster.key_range import KeyRange
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Stream
-from trizone.cluster.requests.writes import single_requests
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.table import KeySchema, Table
 
@@ -113,7 +112,24 @@ def silent(_: storage_pb2.Request) -> None:
 
 def requests_in(batch: storage_pb2.RequestBatch) -> list[storage_pb2.Request]:
     """All requests of a message, those of groups, too."""
-    return [each for request in batch.requests for each in (single_requests(request) if request.count else [request])]
+    return [each for request in batch.requests for each in (_calls_in(request) if request.count else [request])]
+
+
+def _calls_in(group):
+    writes, prepares = group.writes, group.prepares
+    puts = zip(writes.keys, writes.items, writes.sizes, strict=False)
+    operations = [{"put": storage_pb2.Put(key=key, item=item, size=size)} for key, item, size in puts]
+    operations += [{field.name: value for field, value in action.ListFields()} for action in writes.actions]
+    operations += [{"prepare": each} for each in prepares.prepares] + [
+        {"finish": each} for each in group.commits.commits
+    ]
+    ids, request_ids = writes.operation_ids or prepares.operation_ids or [0] * group.count, group.request_id.split(" ")
+    names = "partition", "table", "deadline_ms", "epoch", "schema_version", "brief"
+    shared = {name: getattr(group, name) for name in names}
+    return [
+        storage_pb2.Request(id=group.id + at, operation_id=ids[at], request_id=request_ids[at], **operation, **shared)
+        for at, operation in enumerate(operations)
+    ]
 
 
 @dataclass

@@ -12,7 +12,7 @@ import pytest
 from tests.support.fakes.router import ManualClock, partition, table, topology
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.requests.call import PlainPut
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.table import Index, KeySchema, Table

@@ -75,12 +75,19 @@ class Leader:
             if group:
                 self.partition.apply(group)
 
-    def decide(self, request: storage_pb2.Request, wall_ms: int = NOW_MS) -> Propose | Answer | Repeat:
+    def decide(self, request: storage_pb2.Request, wall_ms: int = NOW_MS, first: int = 0) -> Propose | Answer | Repeat:
         """Decide one write, and propose it if it goes ahead."""
-        decision = self.partition.decide(request, wall_ms, self.position + 1)
+        decision = self.partition.decide(request, wall_ms, self.position + 1, first)
         if isinstance(decision, Propose):
             self._append(decision.payload)
         return decision
+
+    def decide_all(self, request):
+        """The decisions on the parts of a group or batch."""
+        decisions, count = [], request.count or len(request.writes.operation_ids)
+        while (first := sum(each.calls for each in decisions)) < count:
+            decisions.append(self.decide(request, first=first))
+        return decisions
 
     def put(self, new: Item, *, operation_id: int = 0, **options: object) -> Propose | Answer | Repeat:
         """Decide a PutItem."""
@@ -110,6 +117,11 @@ class Leader:
     def _fresh_id(self) -> int:
         self._next_id += 1
         return self._next_id
+
+
+def outline(decisions):
+    """The kind of each decision, and how many calls it answers."""
+    return [(type(each), each.calls) for each in decisions]
 
 
 def leader_with_an_item() -> Leader:

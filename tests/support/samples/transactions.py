@@ -5,7 +5,7 @@ from __future__ import annotations
 from hashlib import blake2b
 
 from tests.support.samples.partition import NOW_MS, Leader, item, key, values_json
-from trizone.cluster.requests.writes import action_key, atomic_writes
+from trizone.cluster.requests.writes import atomic_writes, operation_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import item_size
@@ -101,7 +101,7 @@ def prepare(
             payload=identity(payload),
             attempt=identity(attempt),
             started_ms=started_ms,
-            keys=map(action_key, actions),
+            keys=[operation_of(action).key for action in actions],
         ),
     )
 
@@ -117,7 +117,11 @@ def together(*requests: storage_pb2.Request) -> storage_pb2.Request:
     if requests[0].HasField("finish"):
         return storage_pb2.Request(count=len(requests), commits={"commits": [each.finish for each in requests]})
     prepares, operation_ids = [each.prepare for each in requests], [each.operation_id for each in requests]
-    return storage_pb2.Request(count=len(requests), prepares={"prepares": prepares, "operation_ids": operation_ids})
+    return storage_pb2.Request(
+        count=len(requests),
+        request_id=" " * (len(requests) - 1),
+        prepares={"prepares": prepares, "operation_ids": operation_ids},
+    )
 
 
 def read(leader: Leader, *rows: tuple[str, int]) -> list[storage_pb2.TransactRead]:

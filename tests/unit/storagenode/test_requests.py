@@ -9,7 +9,6 @@ import pytest
 
 from tests.support.fakes.router import ManualClock
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.cluster.requests.writes import single_requests
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.requests import TELL_SECONDS, Responder, RouterConnection
@@ -90,13 +89,13 @@ async def test_a_group_is_answered_as_a_whole_or_write_by_write(caplog: pytest.L
     def handle(_: storage_pb2.RequestBatch, _size: int, connection: RouterConnection) -> None:
         responder = Responder(connection, group)
         clock.now += 1.5
-        responder.for_part(single_requests(group)[1]).refuse(common_pb2.Refusal())
+        responder.for_calls(1, 0).refuse(common_pb2.Refusal())
         responder.write(storage_pb2.TransactReply(old_sizes=[3, 0]))
 
     await connected(router, clock).serve(handle)
     assert [(reply.id, reply.count, reply.node_ms) for reply in router.replies] == [(5, 0, 1_500), (4, 2, 1_500)]
     lines = [vars(record) for record in caplog.records if record.msg == "a request was slow"]
-    assert [(line["request_id"], line["operation"]) for line in lines] == [("R5", "put"), ("R4 R5", "writes")]
+    assert [(line["request_id"], line["operation"]) for line in lines] == [("R5", "writes"), ("R4 R5", "writes")]
 
 
 @pytest.mark.parametrize("is_stuck", [False, True])

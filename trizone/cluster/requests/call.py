@@ -2,27 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 import msgspec
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.requests.kinds import BY_TYPE
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-
-
-class PlainPut(msgspec.Struct, frozen=True):
-    """A `Put` without a condition or return values. A group sends only these fields, so it needs no message."""
-
-    key: bytes
-    item: bytes
-    size: int
-
-    def message(self) -> storage_pb2.Put:
-        """The equivalent message."""
-        return storage_pb2.Put(key=self.key, item=self.item, size=self.size)
-
 
 NodeOperation: TypeAlias = (
     storage_pb2.Get
@@ -46,14 +35,10 @@ NodeOperation: TypeAlias = (
     | storage_pb2.ReadRange
 )
 
-_ONE_ITEM: Final = frozenset({storage_pb2.Get, PlainPut, storage_pb2.Put, storage_pb2.Update, storage_pb2.Delete})
-
-_CLIENT_READS: Final = frozenset({storage_pb2.Get, storage_pb2.Query, storage_pb2.ReadStream, storage_pb2.TransactGet})
-
 
 def is_client_read(call: Call) -> bool:
     """Whether the call reads a user's items or records."""
-    return type(call.operation) in _CLIENT_READS and not call.table.internal
+    return BY_TYPE[type(call.operation)].reads_items and not call.table.internal
 
 
 def may_be_dropped(call: Call) -> bool:
@@ -63,7 +48,7 @@ def may_be_dropped(call: Call) -> bool:
 
 def settles(call: Call) -> bool:
     """Whether the call commits, aborts or settles a transaction. Shedding it would leave items locked."""
-    return type(call.operation) is storage_pb2.Finish or bool(call.table.internal)
+    return BY_TYPE[type(call.operation)].settles or bool(call.table.internal)
 
 
 def reads_changes(operation: NodeOperation) -> bool:
@@ -82,7 +67,8 @@ class Call(msgspec.Struct):
     partition and reads changes.
 
     `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
-    `request_id` is the HTTP request's, for logs.
+    `request_id` is the HTTP request's, for logs. `brief`: the reply to a write may lack index units and item collection
+    sizes.
     """
 
     table: Table
@@ -93,6 +79,7 @@ class Call(msgspec.Struct):
     request_id: str = ""
     leader_until: float = 0.0
     partition: int = 0
+    brief: bool = False
 
     @classmethod
     def to(
@@ -110,7 +97,7 @@ class Call(msgspec.Struct):
     @property
     def follows_key(self) -> bool:
         """Whether the call is for one item, in whichever partition owns it."""
-        return not self.partition and type(self.operation) in _ONE_ITEM
+        return not self.partition and BY_TYPE[type(self.operation)].one_item
 
     def prefer_leader(self, until: float) -> None:
         """Send an eventually consistent Query to the leader until this boottime, then to any replica. 0 undoes it."""

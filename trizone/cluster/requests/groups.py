@@ -1,7 +1,7 @@
 """Combines the concurrent writes, prepares or commits of one partition into one request, and expands its reply.
 
 A group is sent, evaluated, logged and applied as a unit. Each call keeps its own ids, so a node can also answer the
-calls one by one, and a retry may join any other group.
+calls in parts, and a retry may join any other group.
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ from itertools import accumulate, pairwise
 from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 from trizone.cluster.features import Feature
-from trizone.cluster.requests.call import Call, PlainPut
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.kinds import BY_TYPE
 from trizone.cluster.requests.pending import PendingRequest
-from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX, PlainPut
 from trizone.cluster.wire import storage_pb2
 
 GROUP_WRITES_MAX: Final = 100
@@ -24,7 +25,6 @@ _Operation = TypeVar("_Operation")
 _Write: TypeAlias = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete
 _Share: TypeAlias = tuple[Sequence[bytes], int]
 """The row keys and the bytes that a call adds to a group."""
-_ACTIONS: Final = {storage_pb2.Put: "put", storage_pb2.Update: "update", storage_pb2.Delete: "delete"}
 
 
 class CallGroup(ABC, Generic[_Operation]):
@@ -52,6 +52,7 @@ class CallGroup(ABC, Generic[_Operation]):
         self._fill_operation(sent, operations)
         sent.id = first_id
         sent.deadline_ms = max(1, int((min([each.deadline for each in self.requests]) - now) * 1000))
+        sent.brief = all(each.call.brief for each in self.requests)
         sent.count = len(self.requests)
         sent.partition = self.requests[0].partition.id
         sent.table = self.table.id
@@ -61,31 +62,19 @@ class CallGroup(ABC, Generic[_Operation]):
 
 
 class _WriteGroup(CallGroup[_Write]):
-    """Writes whose replies hold only sizes."""
+    """Puts, updates and deletes."""
 
     @staticmethod
     def share(operation: _Write, call: Call) -> _Share | None:
-        if not call.operation_id or call.table.local_indexes or call.table.global_indexes:
+        if not call.operation_id:
             return None
-        if isinstance(operation, PlainPut):
-            return (operation.key,), operation.size
-        if isinstance(operation, storage_pb2.Update):
-            returns_item = operation.return_values or operation.condition_return_old
-            return None if returns_item else ((operation.key,), len(operation.values))
-        if operation.return_old:
-            return None
-        if isinstance(operation, storage_pb2.Put):
-            if not operation.HasField("condition"):
-                return (operation.key,), operation.size
-        elif not call.table.internal:  # on a full disk, a user's delete must not be refused along with a put
-            return None
-        return None if operation.condition.return_old else ((operation.key,), operation.ByteSize())
+        return (operation.key,), operation.size if isinstance(operation, PlainPut) else operation.ByteSize()
 
     def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Write]) -> None:
         writes = sent.writes
         plain, others, keys, other_keys, items, sizes = [], [], [], [], [], []
         for request, write in zip(self.requests, operations, strict=True):
-            if isinstance(write, PlainPut) or (isinstance(write, storage_pb2.Put) and not write.HasField("condition")):
+            if isinstance(write, PlainPut):
                 plain.append(request)
                 keys.append(write.key)
                 items.append(write.item)
@@ -93,7 +82,7 @@ class _WriteGroup(CallGroup[_Write]):
             else:
                 others.append(request)
                 other_keys.append(write.key)
-                getattr(writes.actions.add(), _ACTIONS[type(write)]).CopyFrom(write)
+                getattr(writes.actions.add(), BY_TYPE[type(write)].field).CopyFrom(write)
         self.requests = plain + others
         writes.keys.extend(keys + other_keys)
         writes.operation_ids.extend([each.call.operation_id for each in self.requests])
@@ -102,12 +91,28 @@ class _WriteGroup(CallGroup[_Write]):
             writes.sizes.extend(sizes)
 
 
+class _DeleteGroup(_WriteGroup):
+    """Deletes have groups of their own, which a full disk does not refuse."""
+
+
+class _OlderWriteGroup(_WriteGroup):
+    """Below `Feature.PARTIAL_REPLIES` a node does not bound the items that it returns for a group."""
+
+    @staticmethod
+    def share(operation: _Write, call: Call) -> _Share | None:
+        if isinstance(operation, storage_pb2.Update):
+            is_alone = bool(operation.return_values or operation.condition_return_old)
+        else:
+            is_alone = not isinstance(operation, PlainPut) and (operation.return_old or operation.condition.return_old)
+        return None if is_alone else _WriteGroup.share(operation, call)
+
+
 class _PrepareGroup(CallGroup[storage_pb2.Prepare]):
-    """Prepares in a table without indexes, whose replies hold only sizes."""
+    """Prepares. Their reply holds only sizes."""
 
     @staticmethod
     def share(operation: storage_pb2.Prepare, call: Call) -> _Share | None:
-        if call.table.local_indexes or call.table.global_indexes:
+        if not call.brief and (call.table.local_indexes or call.table.global_indexes):
             return None
         return operation.keys[:], operation.ByteSize()
 
@@ -132,17 +137,27 @@ class _CommitGroup(CallGroup[storage_pb2.Finish]):
 
 
 _Kinds: TypeAlias = Mapping[type, type[CallGroup[Any]]]
-_WRITE_KINDS: Final[_Kinds] = dict.fromkeys((PlainPut, *_ACTIONS), _WriteGroup)
-_ALL_KINDS: Final[_Kinds] = {**_WRITE_KINDS, storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
+_PUTS_AND_UPDATES: Final = (PlainPut, storage_pb2.Put, storage_pb2.Update)
+_OLDER_KINDS: Final[_Kinds] = dict.fromkeys(_PUTS_AND_UPDATES, _OlderWriteGroup)
+_STEPS: Final[_Kinds] = {storage_pb2.Prepare: _PrepareGroup, storage_pb2.Finish: _CommitGroup}
+_KINDS_BY_LEVEL: Final[Mapping[Feature, _Kinds]] = {
+    Feature.PARTIAL_REPLIES: {
+        **dict.fromkeys(_PUTS_AND_UPDATES, _WriteGroup),
+        storage_pb2.Delete: _DeleteGroup,
+        **_STEPS,
+    },
+    Feature.TRANSACTION_GROUPS: {**_OLDER_KINDS, **_STEPS},
+    Feature.MULTI_WRITES: _OLDER_KINDS,
+}
 
 
 def grouped(
     requests: Sequence[PendingRequest], enabled: Callable[[Feature], bool]
 ) -> tuple[Sequence[PendingRequest], list[CallGroup[Any]]]:
     """Split the requests into single ones and the groups that the cluster's feature level allows."""
-    if len(requests) == 1 or not enabled(Feature.MULTI_WRITES):
+    if len(requests) == 1 or (level := next(filter(enabled, _KINDS_BY_LEVEL), None)) is None:
         return requests, []
-    kinds = _ALL_KINDS if enabled(Feature.TRANSACTION_GROUPS) else _WRITE_KINDS
+    kinds = _KINDS_BY_LEVEL[level]
     alone: list[PendingRequest] = []
     groups: list[CallGroup[Any]] = []
     newest: dict[tuple[type, int], CallGroup[Any]] = {}  # by kind and partition

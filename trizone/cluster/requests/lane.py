@@ -16,10 +16,12 @@ from google.protobuf.message import DecodeError
 from trizone.cluster.features import Feature
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
-from trizone.cluster.requests.call import PlainPut, may_be_dropped
-from trizone.cluster.requests.messages import gathers, message_of, reads
+from trizone.cluster.requests.call import may_be_dropped
+from trizone.cluster.requests.kinds import BY_TYPE
+from trizone.cluster.requests.messages import gathers, message_of
 from trizone.cluster.requests.pending import PendingRequest
 from trizone.cluster.requests.send_policy import PART_MIN, SendPolicy
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
 
@@ -87,7 +89,7 @@ class Lane:
         self.waiting.append(request)
         if len(self.waiting) < self._policy.read_part or self._sender is None:
             return
-        if reads(request.call) or len(self.waiting) >= self._policy.write_part:
+        if BY_TYPE[type(request.call.operation)].reads_items or len(self.waiting) >= self._policy.write_part:
             self._sender.send_now()
 
     def answered(self) -> None:

@@ -4,50 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import chain
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from trizone.cluster.features import Feature
-from trizone.cluster.requests.call import Call, NodeOperation, PlainPut
+from trizone.cluster.requests.call import Call, NodeOperation
 from trizone.cluster.requests.groups import grouped
+from trizone.cluster.requests.kinds import BY_TYPE
 from trizone.cluster.requests.older_writes import older_message
 from trizone.cluster.requests.pending import PendingRequest
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
-
-_GATHERED: Final = frozenset(
-    {
-        PlainPut,
-        storage_pb2.Put,
-        storage_pb2.Update,
-        storage_pb2.Delete,
-        storage_pb2.Prepare,
-        storage_pb2.Finish,
-    }
-)
-
-_READS: Final = frozenset({storage_pb2.Get, storage_pb2.Query})
-
-_FIELDS: Final = {
-    storage_pb2.Get: "get",
-    storage_pb2.Put: "put",
-    storage_pb2.Update: "update",
-    storage_pb2.Delete: "delete",
-    storage_pb2.Query: "query",
-    storage_pb2.Statistics: "statistics",
-    storage_pb2.IndexWrite: "index_write",
-    storage_pb2.ReadStream: "read_stream",
-    storage_pb2.Transact: "transact",
-    storage_pb2.Prepare: "prepare",
-    storage_pb2.Finish: "finish",
-    storage_pb2.TransactGet: "transact_get",
-    storage_pb2.Writes: "writes",
-    storage_pb2.Batch: "batch",
-    storage_pb2.RegionalWrite: "regional_write",
-    storage_pb2.ReadChanges: "read_changes",
-    storage_pb2.ReadRegion: "read_region",
-    storage_pb2.DropTombstones: "drop_tombstones",
-    storage_pb2.Digest: "digest",
-    storage_pb2.ReadRange: "read_range",
-}
 
 
 class Message(NamedTuple):
@@ -58,14 +24,8 @@ class Message(NamedTuple):
 
 
 def gathers(call: Call) -> bool:
-    """Whether the call is held while writes are in flight. Batches are not: they already carry many writes."""
-    operation = call.operation
-    return operation.atomic if type(operation) is storage_pb2.Writes else type(operation) in _GATHERED
-
-
-def reads(call: Call) -> bool:
-    """Whether the call is one of many reads that a node answers at once."""
-    return type(call.operation) in _READS
+    """Whether the call is held while writes are in flight."""
+    return BY_TYPE[type(call.operation)].gathers(call.operation)
 
 
 def message_of(
@@ -89,12 +49,14 @@ def message_of(
         sent.deadline_ms = max(1, int((request.deadline - now) * 1000))
         sent.operation_id = call.operation_id
         sent.request_id = call.request_id
+        if call.brief:
+            sent.brief = True
         operation: NodeOperation | storage_pb2.Transact | storage_pb2.Batch = call.operation
         if type(operation) is PlainPut:
             operation = operation.message()
         elif type(operation) is storage_pb2.Writes and not enabled(Feature.MULTI_WRITES):
             operation = older_message(operation)
-        getattr(sent, _FIELDS[type(operation)]).CopyFrom(operation)
+        getattr(sent, BY_TYPE[type(operation)].field).CopyFrom(operation)
     id_ = first_id + len(alone)
     for group in groups:
         group.fill(add(), id_, now)

@@ -5,26 +5,30 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-import msgspec
+import pytest
 
 from tests.support.fakes.router import MIDDLE, ONES, ZERO, partition, requests_in, table
 from tests.support.samples.partition import INDEXED
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.requests import messages
-from trizone.cluster.requests.call import Call, PlainPut
+from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.groups import GROUP_WRITES_MAX, replies_to_group
 from trizone.cluster.requests.messages import Message
-from trizone.cluster.requests.older_writes import requests_of, writes_of
+from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.requests.pending import PendingRequest
-from trizone.cluster.requests.writes import GROUP_BYTES_MAX, atomic_writes
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX, PlainPut, atomic_writes
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.table import Index, KeySchema, Table
+from trizone.dynamo.table import Table
+from trizone.storagenode.space.admission import grows_data
+from trizone.storagenode.state.writes.calls import calls_of
 
 LOW, HIGH = partition(1, ZERO, MIDDLE), partition(2, MIDDLE, ONES)
 TABLE = table()
 
 
 def pending(operation: Any, *, high: bool = False, of: Table = TABLE) -> PendingRequest:
+    if isinstance(operation, storage_pb2.Put) and not (operation.HasField("condition") or operation.return_old):
+        operation = PlainPut(operation.key, operation.item, operation.size)
     call = Call(
         of,
         ZERO,
@@ -36,7 +40,7 @@ def pending(operation: Any, *, high: bool = False, of: Table = TABLE) -> Pending
 
 
 def put(name: str, size: int = 1, **members: object) -> storage_pb2.Put:
-    return storage_pb2.Put(key=name.encode(), item=b"{}", size=size, **members)  # type: ignore[arg-type]
+    return storage_pb2.Put(key=name.encode(), item=b"{}", size=size, **members)
 
 
 def update(name: str, **members: object) -> storage_pb2.Update:
@@ -88,21 +92,32 @@ def test_every_request_arrives_as_it_would_alone() -> None:
         assert [sent] == alone
 
 
-def test_writes_that_want_more_than_sizes_travel_alone() -> None:
-    with_index = msgspec.structs.replace(TABLE, local_indexes=(Index("i", KeySchema(("pk",), ("x",)), "ALL"),))
-    others = [
-        put("a", return_old=True),
-        put("b", condition=storage_pb2.Condition(tree=b"x", return_old=True)),
-        put("c", GROUP_BYTES_MAX + 1),
-        update("f", return_values=storage_pb2.Update.ALL_NEW),
-        update("g", condition=b"x", condition_return_old=True),
-        storage_pb2.Delete(key=b"h"),
-        storage_pb2.Delete(key=b"i"),
-    ]
-    requests = [*map(pending, others), pending(put("d"), of=with_index), pending(put("e"), of=with_index)]
-    for request in requests:
-        plain = pending(put("plain"), of=request.call.table)
-        assert len(parsed(message_of("c", [plain, request], 1, 0.0)).requests) == 2
+RETURNING = [
+    put("a", return_old=True),
+    put("b", condition=storage_pb2.Condition(tree=b"x", return_old=True)),
+    update("f", return_values=storage_pb2.Update.ALL_NEW),
+    update("g", condition=b"x", condition_return_old=True),
+]
+DELETES = [storage_pb2.Delete(key=b"h"), storage_pb2.Delete(key=b"i", condition={"tree": b"x"}, return_old=True)]
+
+
+@pytest.mark.parametrize("of", [TABLE, INDEXED])
+def test_all_writes_travel_in_groups_and_deletes_in_their_own(of):
+    assert kinds([put("plain"), *DELETES, *RETURNING], of=of) == [("writes", 5), ("writes", 2)]
+    (deletes,) = parsed(message_of("c", [pending(each, of=of) for each in DELETES], 1, 0.0)).requests
+    assert not grows_data(deletes, of)
+
+
+def test_below_their_feature_level_deletes_and_returned_items_travel_alone():
+    sent = kinds([put("plain"), update("u"), *DELETES, *RETURNING], Feature.PARTIAL_REPLIES - 1, of=INDEXED)
+    assert [count for _, count in sent] == [0] * 6 + [2]
+
+
+def test_a_group_is_brief_only_if_all_its_calls_are():
+    for briefs in product([False, True], repeat=2):
+        requests = [pending(put("a")), pending(put("b"))]
+        requests[0].call.brief, requests[1].call.brief = briefs
+        assert parsed(message_of("c", requests, 1, 0.0)).requests[0].brief == all(briefs)
 
 
 def test_conditional_writes_join_a_group_with_their_conditions() -> None:
@@ -147,18 +162,13 @@ def test_prepares_and_commits_form_groups_from_their_feature_level_on():
     assert kinds(steps, Feature.TRANSACTION_GROUPS - 1) == [("prepare", 0), ("finish", 0)] * 2
 
 
-def test_plain_puts_travel_exactly_like_put_messages():
-    for names, level, of in product(["a", "ab", "aab"], [Feature.MULTI_WRITES - 1, SUPPORTED_LEVEL], [TABLE, INDEXED]):
-        plain = [pending(PlainPut(name.encode(), b"{}", 1), of=of) for name in names]
-        full = [pending(put(name), of=of) for name in names]
-        assert message_of("c", plain, 1, 0.0, level).data == message_of("c", full, 1, 0.0, level).data
-        assert plain[0].call.follows_key
-        assert messages.gathers(plain[0].call)
-
-
-def test_with_indexes_only_commits_form_a_group():
+def test_with_indexes_prepares_form_a_group_only_if_sizes_suffice():
     steps = [prepare("a"), prepare("b"), finish("c"), finish("d")]
     assert kinds(steps, of=INDEXED) == [("prepare", 0), ("prepare", 0), ("commits", 2)]
+    requests = [pending(each, of=INDEXED) for each in steps]
+    for request in requests:
+        request.call.brief = True
+    assert [each.count for each in parsed(message_of("c", requests, 1, 0.0)).requests] == [2, 2]
 
 
 def test_cancels_and_conflicting_or_large_prepares_travel_alone():
@@ -173,18 +183,16 @@ def test_each_prepare_of_a_group_gets_the_sizes_of_its_actions():
     assert sizes == [([0, 2], [4, 5]), ([3], [0])]
 
 
-def test_deletes_of_ledger_rows_form_a_group():
-    deletes = [storage_pb2.Delete(key=key, condition={"tree": b"x"}) for key in (b"a", b"b")]
-    assert kinds(deletes, of=msgspec.structs.replace(TABLE, internal="ledger")) == [("writes", 2)]
-
-
 def test_below_the_feature_level_only_older_messages_are_sent() -> None:
     batch = storage_pb2.Writes(keys=[b"c", b"d"], items=[b"{}", b""], sizes=[1, 0])
     transaction = atomic_writes([storage_pb2.Action(put=put("e"))], b"t" * 16, b"p" * 16)
     requests = list(map(pending, [put("a"), put("b"), batch, transaction]))
     sent = parsed(message_of("c", requests, 1, 0.0, Feature.MULTI_WRITES - 1)).requests
     assert [each.WhichOneof("operation") for each in sent] == ["put", "put", "batch", "transact"]
-    assert [writes_of(each) for each in sent[2:]] == [batch, transaction]
+    assert calls_of(sent[2], 0) == calls_of(storage_pb2.Request(operation_id=sent[2].operation_id, writes=batch), 0)
+    assert sent[3].transact == storage_pb2.Transact(
+        actions=transaction.actions, transaction=b"t" * 16, payload=b"p" * 16
+    )
 
 
 def test_an_older_routers_group_becomes_single_requests() -> None:

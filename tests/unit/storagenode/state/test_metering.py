@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.samples import partition as partition_samples
-from tests.support.samples.partition import INDEXED, NOW_MS, TABLE, Leader, item, key
+from tests.support.samples.partition import INDEXED, NOW_MS, TABLE, Leader, item, key, outline
 from tests.support.samples.transactions import MISSING, batch, finish, prepare, put, together, transact
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.wire import storage_pb2
@@ -15,7 +15,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.table import Throughput
 from trizone.dynamo.values import dump
 from trizone.storagenode.capacity.meters import Meters
-from trizone.storagenode.state.writes.decisions import Propose, Repeat, Separately
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 
 LARGE = {"S": "x" * 10_000}
 
@@ -60,9 +60,11 @@ def test_every_form_of_a_transaction_costs_twice_its_writes():
 def test_prepares_beyond_the_capacity_are_admitted_one_by_one():
     leader = Metered()
     first, second = (prepare(put(item("a", n, v=LARGE)), operation_id=n, attempt=str(n)) for n in (1, 2))
-    assert (leader.decide(together(first, second)), leader.units) == (Separately(), 0)
-    leader.decide(first)
-    assert leader.decide(second).throttled
+    group = together(first, second)
+    group.request_id = "first second"
+    admitted, refused = leader.decide_all(group)
+    assert (type(admitted), refused.throttled, leader.units) == (Propose, True, 20)
+    assert leader.meter.usage.writes.throttled["ProvisionedThroughput"] == 1
 
 
 def test_a_transaction_doubles_the_tables_units_but_not_those_of_local_indexes():
@@ -92,12 +94,23 @@ def test_a_failed_condition_is_charged_once_and_a_conflict_is_free():
 
 
 @pytest.mark.parametrize("table", [TABLE, INDEXED])
-def test_writes_share_an_entry_only_while_the_bucket_covers_them_all(table):
-    leader = Metered(table)
-    assert isinstance(leader.decide(writes(91, 92, 93)), Propose)
-    assert leader.decide(writes(94, 95, 96)) == Separately()
-    assert isinstance(leader.decide(writes(94, 95, 96, unmetered=True)), Propose)
-    assert leader.units == 3
+def test_writes_share_an_entry_until_one_is_throttled(table):
+    leader, single = Metered(table), Metered(table)
+    admitted = sum(isinstance(single.put(item("w", number)), Propose) for number in range(9))
+    assert 1 < admitted < 9
+    assert outline(leader.decide_all(writes(*range(91, 100)))) == [(Propose, admitted)] + [(Answer, 1)] * (9 - admitted)
+    assert outline(leader.decide_all(writes(101, 102, 103, unmetered=True))) == [(Propose, 3)]
+    assert leader.meter.usage == single.meter.usage
+
+
+def test_a_throttled_write_of_a_group_succeeds_when_its_client_retries():
+    leader, group = Metered(), writes(*range(91, 100))
+    group.count, group.request_id = 9, " ".join("abcdefghi")
+    assert leader.decide_all(group)[-1].throttled
+    leader.now = 60
+    assert leader.decide_all(group)[-1].throttled, "a late duplicate"
+    group.request_id = " ".join("abcdefghz")
+    assert outline(leader.decide_all(group))[-1] == (Propose, 1)
 
 
 def test_a_late_duplicate_of_a_throttled_write_stores_nothing_but_the_clients_retry_does():
@@ -155,7 +168,8 @@ def test_a_few_samples_keep_each_keys_share_of_the_units():
     for _ in range(100):
         for _ in range(random.choice((5, 50))):
             gate.count(b"large", 30)
-            gate.count_each([b"small"] * 10, [1] * 10, 10)
+            for _ in range(10):
+                gate.count(b"small", 1)
         samples = gate.report(16).samples
         assert len(samples.keys) <= 32
         for row, weight in zip(samples.keys, samples.weights, strict=True):

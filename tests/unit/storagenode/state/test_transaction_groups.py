@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from random import Random
 from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 
-from tests.support.samples.partition import INDEXED, NOW_MS, TABLE, Leader, item, key, leader_with_an_item
+from tests.support.samples.partition import INDEXED, NOW_MS, TABLE, Leader, item, key, leader_with_an_item, outline
 from tests.support.samples.transactions import (
     MISSING,
     PRESENT,
@@ -24,15 +23,12 @@ from tests.support.samples.transactions import (
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
-from trizone.storagenode.replicas.damage import Damage
-from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.refusals import mismatch
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.addressing import range_refusal
 from trizone.storagenode.state.commands import codec as commands
-from trizone.storagenode.state.commands.transactions import OnCommit
-from trizone.storagenode.state.transactions.marks import Mark
-from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat, Separately
+from trizone.storagenode.state.commands.transactions import Mark, OnCommit
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import reply_from
 
 FIRST = prepare(put(item("b", 1)), add("a", 1, 100), operation_id=101, attempt="first")
@@ -64,8 +60,8 @@ def test_a_retried_prepare_gets_the_sizes_that_it_would_have_got_alone(retried):
     leader.decide(COMMITS)
     leader.apply()
     restarted = Leader(leader.store)
-    assert restarted.decide(together(FIRST, SECOND)) == Separately()
-    assert restarted.decide(retried) == Repeat(leader.position - 1)
+    assert restarted.decide_all(together(FIRST, SECOND)) == [Repeat(leader.position - 1, id_) for id_ in (101, 102)]
+    assert restarted.decide(retried) == Repeat(leader.position - 1, retried.operation_id)
     assert reply_from(commands.decode(payload), retried.operation_id) == sizes
 
 
@@ -79,7 +75,6 @@ OBSTACLES = {
     "failed condition": (None, _second(check("c", 1, PRESENT))),
     "same item": (None, _second(delete("b", 1))),
     "late": (None, _second(started_ms=NOW_MS - 60_001)),
-    "too large": (transact(put(item("c", 1, v={"S": "x" * GROUP_BYTES_MAX})), operation_id=7), _second(add("c", 1, 1))),
     "marked": (prepare(check("c", 1, MISSING), operation_id=7, attempt="other"), _second()),
     "failed before": (_second(check("c", 1, PRESENT)), _second()),
     "known token": (transact(delete("c", 1), operation_id=7, token="t"), _second(token="t")),
@@ -89,22 +84,27 @@ OBSTACLES = {
 
 @pytest.mark.parametrize("applied", [False, True])
 @pytest.mark.parametrize("obstacle", OBSTACLES)
-def test_a_group_with_an_unusual_member_changes_nothing(obstacle, applied):
-    leader, (earlier, second) = leader_with_an_item(), OBSTACLES[obstacle]
-    if earlier is not None:
-        leader.decide(earlier)
-    if applied:
-        leader.apply()
-    assert leader.decide(together(FIRST, second)) == Separately()
-    assert isinstance(leader.decide(FIRST), Propose)
+def test_an_unusual_member_of_a_group_is_decided_as_if_it_had_come_alone(obstacle, applied):
+    leader, single, (earlier, second) = leader_with_an_item(), leader_with_an_item(), OBSTACLES[obstacle]
+    for each in leader, single:
+        if earlier is not None:
+            each.decide(earlier)
+        if applied:
+            each.apply()
+    assert leader.decide_all(together(FIRST, second)) == [single.decide(FIRST), single.decide(second)]
 
 
-def test_with_indexes_only_commits_share_an_entry():
+def test_a_large_prepare_ends_the_entry():
+    leader = leader_with_an_item()
+    leader.put(item("c", 1, v={"S": "x" * GROUP_BYTES_MAX}))
+    group = together(FIRST, _second(add("c", 1, 1)), prepare(put(item("d", 1)), operation_id=103, attempt="third"))
+    assert outline(leader.decide_all(group)) == [(Propose, 2), (Propose, 1)]
+
+
+def test_transactions_on_an_indexed_table_share_entries():
     leader = Leader(table=INDEXED)
     prepares = [prepare(put(item("a", n, a={"S": "a"})), operation_id=n, attempt=str(n)) for n in (1, 2)]
-    assert leader.decide(together(*prepares)) == Separately()
-    for request in prepares:
-        leader.decide(request)
+    assert outline(leader.decide_all(together(*prepares))) == [(Propose, 2)]
     leader.decide(together(*[finish(str(n), ("a", n), commit=True) for n in (1, 2)]))
     leader.apply()
     assert leader.partition.statistics().local_indexes[0].items == 2
@@ -123,10 +123,11 @@ def test_repeated_commits_wait_for_the_first_and_leave_later_marks_alone():
 
 def test_commits_of_large_items_get_their_own_entries():
     leader = leader_with_an_item()
-    leader.decide(FIRST)
-    leader.decide(_second(put(item("b", 2, v={"S": "x" * GROUP_BYTES_MAX}))))
-    assert leader.decide(COMMITS) == Separately()
-    assert isinstance(leader.decide(finish("first", ("b", 1), commit=True)), Propose)
+    leader.decide(SECOND)
+    leader.decide(prepare(put(item("b", 1, v={"S": "x" * GROUP_BYTES_MAX})), operation_id=101, attempt="first"))
+    assert outline(leader.decide_all(COMMITS)) == [(Propose, 1), (Propose, 1)]
+    leader.apply()
+    assert (leader.partition.marks, leader.partition.statistics().items) == ({}, 3)
 
 
 @pytest.mark.parametrize("group", [together(FIRST, SECOND), COMMITS])
@@ -141,32 +142,6 @@ def test_a_full_disk_or_a_new_schema_stops_prepares_but_not_commits():
     hosted = SimpleNamespace(table_id=0, keys=ALL_KEYS, partition=Leader().partition, refusal=lambda *_: "refused")
     assert (grows_data(together(FIRST, SECOND), TABLE), mismatch(hosted, together(FIRST, SECOND))) == (True, "refused")
     assert (grows_data(COMMITS, TABLE), mismatch(hosted, COMMITS)) == (False, None)
-
-
-def test_a_damaged_item_fails_only_the_prepare_that_names_it(monkeypatch):
-    leader = leader_with_an_item()
-    stored = leader.store.get(key("a", 1))
-    monkeypatch.setattr(leader.store, "get", {key("a", 1): stored[:-1] + b"!"}.get)
-    damage = Damage("a row fails its checksum", beyond_repair=True)
-    hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, damage=damage, partition=leader.partition)
-    writes = Mock(write=lambda _, request, __: isinstance(leader.decide(request), Propose))
-    group, router = together(FIRST, SECOND), Mock(received_at=0.0, is_congested=False, owed=0, backlog=Mock(queues={}))
-    group.id, group.schema_version, group.request_id = 7, TABLE.schema_version, "first second"
-    dispatcher = Dispatcher(
-        lambda _: hosted,
-        None,
-        None,
-        writes,
-        Mock(short=False),
-        None,
-        Mock(boottime=lambda: 0.0),
-        Mock(requests=0, turn_seconds=1),
-    )
-    dispatcher.dispatch(storage_pb2.RequestBatch(requests=[group]), 100, router)
-    leader.apply()
-    ((responder, result, _),) = [call.args for call in router.reply.call_args_list]
-    assert (responder.id, responder.count, result) == (7, 0, storage_pb2.Reply.FAILURE_FIELD_NUMBER)
-    assert list(leader.partition.marks) == [key("b", 2)]
 
 
 def test_the_stored_layout():
@@ -203,10 +178,9 @@ def test_groups_lead_to_the_same_state_as_single_requests(seed):
         random.shuffle(unfinished)
         due, unfinished = unfinished[1:], unfinished[:1]
         for requests in prepares, due:
-            separately = grouping.decide(together(*requests)) == Separately()
+            grouping.decide_all(together(*requests))
             for request in requests:
-                for leader in [single, grouping] if separately else [single]:
-                    leader.decide(request)
+                single.decide(request)
             if random.random() < 0.3:
                 assert _state(grouping) == _state(single)
     assert grouping.position < 0.8 * single.position

@@ -28,9 +28,9 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.transactions import FinishCommand, PrepareCommand
 from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.transactions.marks import decode_mark
-from trizone.storagenode.state.transactions.steps import PREPARE_MS_MAX
 from trizone.storagenode.state.transactions.tokens import REMEMBERED_MS
 from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
+from trizone.storagenode.state.writes.pipeline import PREPARE_MS_MAX
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.memory_store import MemoryStore
 
@@ -420,8 +420,8 @@ def test_commands_come_back_as_they_were_written(leader: Leader) -> None:
     leader.decide(transact(put(item("c", 1)), check("d", 1, MISSING), operation_id=10))
     prepared, finished, done = [commands.decode(entry.payload) for entry in leader.log[-3:]]
     assert isinstance(prepared, PrepareCommand)
-    assert (prepared.operation_id, prepared.transaction, prepared.attempt) == (9, identity("t"), identity("x"))
-    assert [each.key for each in prepared.items] == [key("a", 1), key("b", 1)]
+    assert (prepared.operation_id, list(prepared.marks)) == (9, [key("a", 1), key("b", 1)])
+    assert {(mark.transaction, mark.attempt) for mark in prepared.marks.values()} == {(identity("t"), identity("x"))}
     assert isinstance(finished, FinishCommand)
     assert (finished.commit, finished.attempt, finished.keys) == (False, identity("x"), (key("a", 1), key("b", 1)))
     assert isinstance(done, WritesCommand)

@@ -7,17 +7,17 @@ from random import Random
 
 import pytest
 
-from tests.support.samples.partition import INDEXED, Leader, item, key, leader_with_an_item, put, update
+from tests.support.samples.partition import INDEXED, Leader, item, key, leader_with_an_item, outline, put, update
 from tests.support.samples.transactions import add, batch, prepare, transact
 from trizone.cluster.requests.older_writes import older_message
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem, encode
 from trizone.dynamo.item import item_size
-from trizone.dynamo.values import Item
+from trizone.dynamo.values import Item, dump
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
-from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat, Separately
+from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import reply_from
 from trizone.storagenode.storage.store import WriteBatch
 
@@ -33,7 +33,7 @@ def together(*requests: storage_pb2.Request) -> storage_pb2.Request:
         sizes=[put.size for put in puts],
         actions=[storage_pb2.Action(update=update) for update in updates],
     )
-    return storage_pb2.Request(writes=writes)
+    return storage_pb2.Request(writes=writes, count=len(requests), request_id=" " * (len(requests) - 1))
 
 
 def count(name: str, operation_id: int, by: int = 1) -> storage_pb2.Request:
@@ -116,33 +116,55 @@ def put_and_updated(_: Leader) -> list[storage_pb2.Request]:
 def too_much_for_one_entry(leader: Leader) -> list[storage_pb2.Request]:
     for name in "bd":
         leader.put(item(name, 1, large={"S": "x" * (GROUP_BYTES_MAX // 2)}))
-    return [count("c", 11), count("b", 12), count("d", 13)]
+    return [count("c", 11), count("b", 12), count("d", 13), count("e", 14)]
 
 
 def grown_too_much_for_one_entry(leader: Leader) -> list[storage_pb2.Request]:
     leader.put(item("b", 1, wide={"S": "x" * (GROUP_BYTES_MAX // 2)}))
-    return [count("d", 11), update("b", 1, "SET twin = wide", operation_id=12)]
+    return [count("d", 11), update("b", 1, "SET twin = wide", operation_id=12), count("c", 13)]
+
+
+def shrunk_too_much_for_one_entry(leader: Leader) -> list[storage_pb2.Request]:
+    leader.put(item("b", 1, wide={"S": "x" * GROUP_BYTES_MAX}))
+    return [put(item(name, 1), operation_id=id_) for id_, name in enumerate("bcd", 11)]
 
 
 @pytest.mark.parametrize(
-    "sample",
+    ("sample", "parts"),
     [
-        known_before,
-        under_way,
-        refused_before,
-        of_one_item,
-        put_and_updated,
-        too_much_for_one_entry,
-        grown_too_much_for_one_entry,
+        (known_before, [(Repeat, 1), (Propose, 1)]),
+        (under_way, [(Propose, 1), (Answer, 1)]),
+        (refused_before, [(Answer, 1), (Propose, 1)]),
+        (of_one_item, [(Propose, 1), (Propose, 1)]),
+        (put_and_updated, [(Propose, 1), (Propose, 1)]),
+        (too_much_for_one_entry, [(Propose, 3), (Propose, 1)]),
+        (grown_too_much_for_one_entry, [(Propose, 2), (Propose, 1)]),
+        (shrunk_too_much_for_one_entry, [(Propose, 1), (Propose, 2)]),
     ],
 )
-def test_retries_repeated_keys_and_large_updates_are_decided_separately(leader: Leader, sample: object) -> None:
-    assert callable(sample)
-    requests = sample(leader)
-    before = leader.position
-    assert leader.decide(together(*requests)) == Separately()
-    assert leader.position == before
-    assert leader.partition.items.current(key("c", 1))[0].stored is None
+def test_retries_repeated_keys_and_large_items_end_an_entry(leader, sample, parts):
+    single = leader_with_an_item()
+    assert outline(leader.decide_all(together(*sample(leader)))) == parts
+    for request in sample(single):
+        single.decide(request)
+    for each in leader, single:
+        each.apply()
+    assert [leader.get(name, 1) for name in "abcde"] == [single.get(name, 1) for name in "abcde"]
+
+
+def test_deletes_and_returned_items_share_an_entry(leader):
+    leader.put(item("b", 1))
+    actions = [
+        {"delete": {"key": key("a", 1), "return_old": True}},
+        {"delete": {"key": key("z", 1), "return_old": True}},
+        {"put": put(item("b", 1, n={"N": "2"}), operation_id=0, return_old=True).put},
+    ]
+    request = storage_pb2.Request(
+        count=3, request_id="a b c", writes={"operation_ids": [11, 12, 13], "actions": actions}
+    )
+    (decision,) = leader.decide_all(request)
+    returned = [each.write.attributes for each in decision.reply.results]
+    assert returned == [dump(item("a", 1, n={"N": "1"})), b"", dump(item("b", 1))]
 
 
 def test_each_write_has_its_own_outcome_that_survives_a_restart(leader: Leader) -> None:
@@ -155,7 +177,7 @@ def test_each_write_has_its_own_outcome_that_survives_a_restart(leader: Leader) 
     assert [leader.get(name, 1) for name in "cd"] == [item("c", 1, n={"N": "1"}), None]
     restarted, command = Leader(leader.store), commands.decode(leader.log[-1].payload)
     for request, result in zip(requests, results, strict=True):
-        assert restarted.decide(request) == Repeat(leader.position)
+        assert restarted.decide(request) == Repeat(leader.position, request.operation_id)
         assert reply_from(command, request.operation_id) == getattr(result, result.WhichOneof("result"))
 
 
@@ -188,18 +210,20 @@ def test_a_group_entry_of_the_first_release_is_applied_and_answers_retries(leade
     payload = struct.pack("<BBQIHI", 1, 3, 11, 0, len(row), len(stored)) + row + stored
     leader.partition.apply([Entry(1, position, payload, NORMAL)])
     assert leader.get("b", 1) == item("b", 1)
-    assert leader.decide(request) == Repeat(position)
+    assert leader.decide(request) == Repeat(position, 11)
     assert reply_from(commands.decode(payload), 11) == storage_pb2.WriteReply(new_size=size)
 
 
-def test_a_damaged_row_leaves_nothing_in_flight(leader: Leader) -> None:
+def test_a_damaged_row_ends_the_entry_and_leaves_nothing_of_its_write_in_flight(leader: Leader) -> None:
     damaged = leader.store.get(key("a", 1))
     assert damaged is not None
     leader.store.write(WriteBatch(leader.store.applied(), {key("a", 1): damaged[:-1] + b"?"}))
+    group = together(*[put(item(name, 1), operation_id=id_) for id_, name in enumerate("bac", 11)])
+    assert outline([leader.decide(group)]) == [(Propose, 1)]
     with pytest.raises(CorruptItem):
-        leader.decide(together(put(item("b", 1), operation_id=11), put(item("a", 1), operation_id=12)))
-    assert leader.partition.items.current(key("b", 1))[0].stored is None
-    assert isinstance(leader.decide(put(item("b", 1), operation_id=11)), Propose)
+        leader.decide(group, first=1)
+    assert leader.partition.items.current(key("c", 1))[0].stored is None
+    assert isinstance(leader.decide(group, first=2), Propose)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -208,7 +232,7 @@ def test_what_is_decided_together_ends_as_if_decided_one_by_one(seed: int) -> No
     grouped, single = Leader(), Leader()
     operation_id = 0
     for _ in range(30):
-        names = random.sample("abcdefgh", random.randint(1, 6))
+        names = random.sample("abcdefgh", random.randint(2, 6))
         puts = random.randint(0, len(names))
         new: list[Item] = [item(name, 1, text={"S": "x" * random.randrange(50)}) for name in names[:puts]]
         requests = [put(each, operation_id=operation_id + number) for number, each in enumerate(new, 1)]

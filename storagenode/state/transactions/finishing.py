@@ -1,0 +1,54 @@
+"""Commits and cancels prepared transactions.
+
+They are not deduplicated: their effect depends on earlier entries, so a repeat may matter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.wire import storage_pb2
+from trizone.storagenode.state.commands.transaction_groups import CommitsCommand, encode_group
+from trizone.storagenode.state.commands.transactions import Mark, OnCommit, encode_finish
+from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.writes.decisions import Answer, Propose
+from trizone.storagenode.state.writes.evaluation import Changed
+
+
+def finish(items: Items, finishes: Sequence[storage_pb2.Finish], wall_ms: int, position: int) -> Propose | Answer:
+    """Decide one cancel, or as many commits as fit into an entry: readers take the changes of an entry as a whole."""
+    held: dict[bytes, Mark] = {}
+    resting_on = size = count = 0
+    for each in finishes:
+        count += 1
+        for key in each.keys[:]:
+            mark, since = items.marks.current(key)
+            if mark is not None and mark.attempt == each.attempt:
+                held[key] = mark
+                size += max(mark.old_size, mark.size)
+            else:
+                resting_on = max(resting_on, since)
+        if size >= GROUP_BYTES_MAX:
+            break
+    reply, first = storage_pb2.TransactReply(), finishes[0]
+    if not held:
+        return Answer(reply, resting_on, calls=count)
+    stamp = items.next_stamp(wall_ms)
+    release(items, held, stamp, position, commit=first.commit)
+    if count == 1:
+        return Propose(encode_finish(first.commit, stamp, first.attempt, list(held)), reply)
+    return Propose(encode_group(CommitsCommand(stamp, {key: mark.attempt for key, mark in held.items()})), reply, count)
+
+
+def release(items: Items, held: Mapping[bytes, Mark], stamp: int, position: int, *, commit: bool) -> None:
+    """Put the removal of these marks in flight, and with `commit` their writes. CorruptItem changes nothing."""
+    writes = []
+    for key, mark in held.items():
+        if commit and mark.on_commit is not OnCommit.NOTHING:
+            changed = Changed(None if mark.on_commit is OnCommit.DELETE else mark.body, mark.size, b"")
+            writes.append((key, changed, items.growth(key, changed)))
+    for key in held:
+        items.marks.change(key, None, position)
+    for key, changed, growth in writes:
+        items.put_in_flight(key, changed, growth, stamp, position)

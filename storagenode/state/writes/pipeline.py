@@ -1,0 +1,199 @@
+"""The one path of all writes and prepares: evaluate, admit, stage, encode.
+
+A request is a list of calls. The longest *run* of them that can share an outcome becomes one log entry and one reply.
+A call that needs an answer of its own ends the run without any effect, and is then the first of the next: a retry, a
+throttled call, a failing transaction, or one that meets a damaged item.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.capacity import write_units
+from trizone.dynamo.codec import CorruptItem
+from trizone.dynamo.errors import unavailable
+from trizone.storagenode.state.commands.codec import encode_write
+from trizone.storagenode.state.commands.transaction_groups import PreparesCommand, encode_group
+from trizone.storagenode.state.commands.transactions import Mark, PrepareCommand, encode_prepare
+from trizone.storagenode.state.commands.writes import WritesCommand, encode_transact, encode_writes
+from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.transactions.marks import mark_of
+from trizone.storagenode.state.transactions.tokens import TokenRow, Tokens
+from trizone.storagenode.state.writes.calls import WriteCall, calls_of
+from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, failure
+from trizone.storagenode.state.writes.deduplication import Deduplication
+from trizone.storagenode.state.writes.evaluation import Changed, Refused
+from trizone.storagenode.state.writes.metering import UNMETERED
+from trizone.storagenode.state.writes.results import Write, reply_of_all, reply_of_sizes, resting_on_all
+from trizone.storagenode.storage.store import StoreBroken
+
+PREPARE_MS_MAX: Final = 60_000
+"""Maximum age of a prepare, by this node's clock.
+
+Operation ids last 90 s, so a long-delayed prepare could mark the items of a finished transaction. No coordinator runs
+for more than 30 s.
+"""
+
+
+class WriteRun:
+    """Decides the calls of a request that share the entry at `position`."""
+
+    def __init__(
+        self,
+        items: Items,
+        tokens: Tokens,
+        known: Deduplication,
+        request: storage_pb2.Request,
+        wall_ms: int,
+        position: int,
+    ) -> None:
+        self._items, self._tokens, self._known = items, tokens, known
+        self._request, self._wall_ms, self._position = request, wall_ms, position
+        self._stamp = items.next_stamp(wall_ms)
+        self._meter = UNMETERED if request.writes.unmetered else items.meter
+        self._brief = request.brief
+        self._calls: list[WriteCall] = []
+        self._writes: list[Write] = []
+        self._rows: list[tuple[bytes, bytes, int]] = []
+        self._marks: dict[bytes, Mark] = {}
+        self._bytes = 0
+
+    def decide(self, first: int) -> Decision:
+        """The decision on the calls from index `first` on, as many as it says. Raises only for the first of them."""
+        request, known, taken = self._request, self._known, self._calls
+        calls, is_group = calls_of(request, first), bool(request.count)
+        request_id = request.request_id.split(" ")[first] if is_group else request.request_id
+        if (earlier := known.earlier_answer(calls[0], request_id)) is not None:
+            return earlier
+        if (answer := self._add(calls[0])) is not None:
+            known.unwritten.add(calls[0].operation_id, answer, request_id)
+            return answer
+        for call in known.before_first_retry(calls[1:]):
+            try:
+                if (is_group and self._bytes >= GROUP_BYTES_MAX) or self._add(call) is not None:
+                    break
+            except (CorruptItem, StoreBroken):
+                break
+        if self._marks:
+            return self._encode_marks()
+        # Older followers read the entry of a lone call, and a router accepts its reply in place of a group's.
+        is_lone = len(taken) == 1 and (is_group or request.WhichOneof("operation") in {"put", "update", "delete"})
+        return self._encode_lone_write() if is_lone else self._encode_rows()
+
+    def _add(self, call: WriteCall) -> Answer | None:
+        """Put the call's changes in flight, or return its own answer. That is charged only if the call is the first."""
+        transaction, is_first = call.transaction, not self._calls
+        if transaction is not None and (earlier := self._without_evaluation(transaction)) is not None:
+            return earlier
+        writes, failed = [], []
+        for operation in call.writes:
+            writes.append(write := self._items.evaluate(operation, self._brief))
+            if write.resting_on == self._position:  # an entry changes an item once
+                return _LATER
+            if type(write.outcome) is Refused:
+                failed.append(write)
+            elif transaction is not None:
+                write.units += write_units(write.old.size, write.new_size)  # for the second phase
+        is_cancelled = transaction is not None and bool(failed)
+        if is_cancelled and not is_first:
+            return _LATER
+        if is_cancelled and (other := self._other_attempt(transaction, failed)) is not None:
+            return other
+        if (throttled := self._meter.admit(failed if is_cancelled else writes, records_refusal=is_first)) is not None:
+            return Answer(throttled, 0, throttled=True)
+        for write in failed:
+            self._meter.count_failure(write.result().type)  # type: ignore[union-attr]
+        if is_cancelled:
+            return Answer(reply_of_all(writes), resting_on_all(writes))
+        if transaction is None and len(writes) > 1:  # an older batch: each write sees the collection after the last
+            self._stage(call, (self._items.evaluate(operation, self._brief) for operation in call.writes))
+        else:
+            self._stage(call, writes)
+        return None
+
+    def _stage(self, call: WriteCall, writes: Iterable[Write]) -> None:
+        items, stamp, position, transaction = self._items, self._stamp, self._position, call.transaction
+        self._calls.append(call)
+        for write in writes:
+            self._writes.append(write)
+            key, outcome, old_size = write.key, write.outcome, write.old.size
+            self._bytes += old_size if old_size > write.new_size else write.new_size
+            if type(transaction) is storage_pb2.Prepare:
+                mark = self._marks[key] = mark_of(
+                    transaction.transaction, transaction.attempt, stamp, old_size, outcome
+                )
+                items.marks.change(key, mark, position)
+            elif type(outcome) is Changed:
+                self._rows.append((key, items.put_in_flight(key, outcome, write.growth, stamp, position), old_size))
+
+    def _without_evaluation(
+        self, transaction: storage_pb2.Writes | storage_pb2.Transact | storage_pb2.Prepare
+    ) -> Answer | None:
+        """The answer to a late prepare, or to a transaction whose token is known."""
+        if (
+            isinstance(transaction, storage_pb2.Prepare)
+            and abs(self._wall_ms - transaction.started_ms) > PREPARE_MS_MAX
+        ):
+            late = failure(unavailable("The transaction took too long, or the clocks of the cluster differ"), 0)
+            results = [storage_pb2.ActionResult(failure=late)] * len(transaction.actions)
+            return Answer(storage_pb2.TransactReply(results=results), 0)
+        return self._tokens.earlier_answer(transaction.transaction, transaction.payload, self._stamp)
+
+    def _other_attempt(self, transaction: object, failed: list[Write]) -> Answer | None:
+        """The answer to a prepare while another attempt at the same transaction is in progress."""
+        if isinstance(transaction, storage_pb2.Prepare):
+            for write in failed:
+                mark, since = self._items.marks.current(write.key)
+                if mark is not None and mark.transaction == transaction.transaction:
+                    return Answer(storage_pb2.TransactReply(earlier=storage_pb2.TransactReply.IN_PROGRESS), since)
+        return None
+
+    def _encode_lone_write(self) -> Propose | Answer:
+        operation_id, write = self._calls[0].operation_id, self._writes[0]
+        reply = write.result()
+        if isinstance(reply, storage_pb2.Failure) or not self._rows:
+            self._known.unwritten.add(operation_id, answer := Answer(reply, write.resting_on))
+            return answer
+        self._known.proposed([operation_id], reply, self._position)
+        return Propose(encode_write(operation_id, *self._rows[0], reply.SerializeToString()), reply)
+
+    def _encode_rows(self) -> Propose | Answer:
+        writes, transaction, count = self._writes, self._calls[0].transaction, len(self._calls)
+        ids, have_own_ids = [call.operation_id for call in self._calls], bool(self._request.writes.operation_ids)
+        needs_results = transaction is not None or any(write.detail is not None for write in writes)
+        reply = reply_of_all(writes) if needs_results else reply_of_sizes(writes)
+        if transaction is None and not self._rows:
+            resting_on = resting_on_all(writes)
+            for id_, result in zip(ids, map(Write.result, writes) if have_own_ids else [reply], strict=True):
+                self._known.unwritten.add(id_, Answer(result, resting_on))
+            return Answer(reply, resting_on, calls=count)
+        own_ids, shared_id = (ids, 0) if have_own_ids else ([], ids[0])
+        command = WritesCommand(self._stamp, self._rows, reply.SerializeToString(), own_ids, shared_id)
+        if transaction is not None:
+            command.transaction, command.payload = transaction.transaction, transaction.payload
+            command.sizes = tuple(reply.sizes[:])
+            self._tokens.add(command.transaction, TokenRow(command.payload, self._stamp, command.sizes), self._position)
+        self._known.proposed(ids, command, self._position)
+        # The other messages are sent below the feature level, so followers may not know WRITES.
+        return Propose((encode_writes if self._request.HasField("writes") else encode_transact)(command), reply, count)
+
+    def _encode_marks(self) -> Propose:
+        calls, ids = self._calls, [call.operation_id for call in self._calls]
+        if len(calls) == 1:
+            reply = reply_of_all(self._writes)
+            self._known.proposed(ids, reply, self._position)
+            return Propose(
+                encode_prepare(PrepareCommand(ids[0], self._stamp, self._marks, reply.SerializeToString())), reply
+            )
+        command = PreparesCommand(self._stamp, self._marks, ids, [len(call.writes) for call in calls])
+        self._known.proposed(ids, command, self._position)
+        reply = reply_of_sizes(self._writes)
+        reply.counts.extend(command.counts)
+        return Propose(encode_group(command), reply, len(calls))
+
+
+_LATER: Final = Answer(storage_pb2.TransactReply(), 0)
+"""Stands for the answer of a call that is not the first, which is decided again."""

@@ -1,0 +1,111 @@
+"""The facts about each kind of request that routers and storage nodes act on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from trizone.cluster.requests.writes import PlainPut, operation_of
+from trizone.cluster.wire import storage_pb2 as pb
+
+
+def _never(_: object) -> bool:
+    return False
+
+
+def _always(_: object) -> bool:
+    return True
+
+
+def _no_keys(_: object) -> Sequence[bytes]:
+    return ()
+
+
+class Kind(msgspec.Struct, frozen=True):
+    """One alternative of `Request.operation`. The functions take its message.
+
+    `keys`: the row keys that the partition must own. `reads`: it adds nothing to the log for its own sake.
+    `reads_items`: for a client. `writes_items`: a client's write that global indexes must follow. `one_item`: it
+    follows its key after a split. `settles`: it ends a transaction, so it is never shed or refused for a new schema.
+    `gathers`: the router holds it while writes are in flight. `shrinks`: a full disk accepts it. `is_bulk`: no client
+    waits for it.
+    """
+
+    field: str
+    keys: Callable[[Any], Sequence[bytes]] = _no_keys
+    reads: bool = False
+    reads_items: bool = False
+    writes_items: bool = False
+    one_item: bool = False
+    settles: bool = False
+    gathers: Callable[[Any], bool] = _never
+    shrinks: Callable[[Any], bool] = _never
+    is_bulk: Callable[[Any], bool] = _never
+
+
+def _key(operation: pb.Get | pb.Put | pb.Update | pb.Delete) -> Sequence[bytes]:
+    return (operation.key,)
+
+
+def _keys(operation: pb.Writes | pb.Batch | pb.Finish) -> Sequence[bytes]:
+    return operation.keys[:]
+
+
+def _action_keys(operation: pb.Transact | pb.Prepare) -> Sequence[bytes]:
+    return [operation_of(action).key for action in operation.actions[:]]
+
+
+def _row_keys(operation: pb.IndexWrite | pb.RegionalWrite) -> Sequence[bytes]:
+    return [row.key for row in operation.rows]
+
+
+def _keys_of_all(calls: Iterable[pb.Prepare | pb.Finish]) -> Sequence[bytes]:
+    return [key for call in calls for key in call.keys[:]]
+
+
+def _only_deletes(writes: pb.Writes) -> bool:
+    return not writes.atomic and not any(writes.items) and all(each.HasField("delete") for each in writes.actions)
+
+
+_PUT: Final = Kind("put", _key, writes_items=True, one_item=True, gathers=_always)
+
+BY_TYPE: Final[dict[type, Kind]] = {
+    pb.Get: Kind("get", _key, reads=True, reads_items=True, one_item=True),
+    pb.Query: Kind("query", reads=True, reads_items=True, is_bulk=lambda query: query.unmetered),  # exports
+    pb.TransactGet: Kind("transact_get", lambda read: [get.key for get in read.gets], reads=True, reads_items=True),
+    pb.ReadStream: Kind("read_stream", reads=True, reads_items=True),
+    pb.Statistics: Kind("statistics", reads=True, is_bulk=lambda read: bool(read.archive.items_from)),  # snapshots
+    pb.Put: _PUT,
+    PlainPut: _PUT,
+    pb.Update: Kind("update", _key, writes_items=True, one_item=True, gathers=_always),
+    pb.Delete: Kind("delete", _key, writes_items=True, one_item=True, gathers=_always, shrinks=_always),
+    pb.Writes: Kind(
+        "writes",
+        _keys,
+        writes_items=True,
+        gathers=lambda writes: writes.atomic,  # a batch already carries many writes
+        shrinks=_only_deletes,
+        is_bulk=lambda writes: writes.unmetered,  # imports and restores
+    ),
+    pb.Batch: Kind("batch", _keys, shrinks=lambda batch: not any(batch.items)),
+    pb.Transact: Kind("transact", _action_keys),
+    pb.Prepare: Kind("prepare", _action_keys, gathers=_always),
+    pb.Prepares: Kind("prepares", lambda group: _keys_of_all(group.prepares[:])),
+    pb.Finish: Kind("finish", _keys, writes_items=True, settles=True, gathers=_always, shrinks=_always),
+    pb.Commits: Kind("commits", lambda group: _keys_of_all(group.commits[:]), settles=True, shrinks=_always),
+    pb.IndexWrite: Kind("index_write", _row_keys),
+    pb.RegionalWrite: Kind("regional_write", _row_keys),
+    pb.ReadChanges: Kind("read_changes", reads=True),
+    pb.ReadRegion: Kind("read_region", reads=True),
+    pb.DropTombstones: Kind("drop_tombstones", reads=True),
+    pb.Digest: Kind("digest", reads=True, is_bulk=_always),  # comparisons of regions
+    pb.ReadRange: Kind("read_range", reads=True, is_bulk=_always),
+}
+_BY_FIELD: Final = {kind.field: kind for kind in BY_TYPE.values()}
+
+
+def kind_of(request: pb.Request) -> Kind:
+    """The kind of the request's operation."""
+    return _BY_FIELD[request.WhichOneof("operation")]
