@@ -16,10 +16,12 @@ These rules ensure that a leader change neither loses nor duplicates a row:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Set
+from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
+
+import msgspec
 
 from trizone.dynamo import codec
 from trizone.dynamo.change import Change
@@ -34,8 +36,6 @@ REQUEST_BYTES_MAX = 256 << 10
 WAITING_ROWS_MAX = 4_000
 WAITING_BYTES_MAX = 4 << 20
 """Reading pauses while this many bytes are queued."""
-
-_ROW_OVERHEAD = 32
 
 
 class Image(NamedTuple):
@@ -58,21 +58,19 @@ class Images(NamedTuple):
 
 def image_of(key: bytes, stored: bytes) -> Image:
     """The item in its stored bytes. Raises CorruptItem."""
-    codec.verify(key, stored)
-    body = codec.body_of(stored)
-    return Image(load(body), body, codec.size_of(stored))
+    size, body = codec.opened(key, stored)
+    return Image(load(body), body, size)
 
 
 def images_of(change: Change) -> Images:
     """The items before and after a change. Raises CorruptItem."""
-    header = codec.header_of(change.after)
-    gone = bool(header.flags & codec.TOMBSTONE)
+    flags, _, stamp = codec.summary_of(change.after)
     before = image_of(change.key, change.before) if change.before else None
-    after = None if gone else image_of(change.key, change.after)
-    return Images(change.key, before, after, header.stamp, header.flags & ~codec.TOMBSTONE)
+    after = None if flags & codec.TOMBSTONE else image_of(change.key, change.after)
+    return Images(change.key, before, after, stamp, flags & ~codec.TOMBSTONE)
 
 
-class FedRow(NamedTuple):
+class FedRow(msgspec.Struct, frozen=True):
     """The new state of an index row. An empty `stored` deletes it.
 
     `since_ms`: the time of the change, 0 for a touch. `replaces`: the position of the oldest undelivered change that
@@ -182,20 +180,22 @@ class IndexFeed:
     def _put(
         self, entry: IndexEntry, stamp: int, flags: int, position: int, since_ms: int, route: Callable[[bytes], int]
     ) -> None:
-        header = codec.ItemHeader(flags, 0, entry.size, stamp, position)
-        self._add(FedRow(entry.key, codec.encode(entry.key, entry.body, header), position, since_ms), route)
+        stored = codec.encode(entry.key, entry.body, (flags, 0, entry.size, stamp, position))
+        self._add(FedRow(entry.key, stored, position, since_ms), route)
 
     def _add(self, row: FedRow, route: Callable[[bytes], int]) -> None:
-        destination = self._destinations.setdefault(route(row.key), _Destination())
-        older = destination.waiting.pop(row.key, None)  # so that the order stays that of positions
-        destination.waiting[row.key] = row if older is None else row.instead_of(older)
-        self._count(row, 1)
+        id_ = route(row.key)
+        waiting = (self._destinations.get(id_) or self._destinations.setdefault(id_, _Destination())).waiting
+        older = waiting.pop(row.key, None)  # so that the order stays that of positions
+        waiting[row.key] = row if older is None else row.instead_of(older)
+        self.waiting_rows += 1
+        self._waiting_bytes += len(row.key) + len(row.stored)
         if older is not None:
-            self._count(older, -1)
+            self._uncount((older,))
 
-    def _count(self, row: FedRow, sign: int) -> None:
-        self.waiting_rows += sign
-        self._waiting_bytes += sign * _bytes_of(row)
+    def _uncount(self, rows: Sequence[FedRow]) -> None:
+        self.waiting_rows -= len(rows)
+        self._waiting_bytes -= sum([len(row.key) + len(row.stored) for row in rows])
 
     def reroute(self, partitions: Set[int], route: Callable[[bytes], int]) -> None:
         """Move the rows of destinations that are not among these partitions. Their requests in flight are given up."""
@@ -220,11 +220,14 @@ class IndexFeed:
         rows: list[FedRow] = []
         size = 0
         for row in destination.waiting.values():
-            full = len(rows) >= REQUEST_ROWS_MAX or size + _bytes_of(row) > REQUEST_BYTES_MAX
-            if rows and full and row.position != rows[-1].position:
+            size += len(row.key) + len(row.stored)
+            if (
+                rows
+                and (len(rows) >= REQUEST_ROWS_MAX or size > REQUEST_BYTES_MAX)
+                and row.position != rows[-1].position
+            ):
                 break
             rows.append(row)
-            size += _bytes_of(row)
         for row in rows:
             del destination.waiting[row.key]
         destination.sent = FedBatch(id_, tuple(rows))
@@ -235,8 +238,7 @@ class IndexFeed:
         destination = self._destinations[batch.destination]
         assert destination.sent is batch
         destination.sent = None
-        for row in batch.rows:
-            self._count(row, -1)
+        self._uncount(batch.rows)
         if not destination.waiting:
             del self._destinations[batch.destination]
 
@@ -249,9 +251,5 @@ class IndexFeed:
         for row in batch.rows:
             if row.key not in again:
                 destination.waiting[row.key] = destination.waiting[row.key].instead_of(row)
-                self._count(row, -1)
+                self._uncount((row,))
         destination.waiting = again | destination.waiting
-
-
-def _bytes_of(row: FedRow) -> int:
-    return len(row.key) + len(row.stored) + _ROW_OVERHEAD

@@ -21,7 +21,7 @@ from trizone.dynamo.codec import verify
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import next_key
 from trizone.storagenode.feeds.feed import Consumer, Feed
-from trizone.storagenode.feeds.index_feed import FedBatch, FedRow, Images, IndexFeed, images_of
+from trizone.storagenode.feeds.index_feed import FedBatch, Images, IndexFeed, images_of
 from trizone.storagenode.feeds.index_waits import IndexWaits
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -35,7 +35,8 @@ TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
 """Limits on the items covered by one backfill entry."""
 FILL_WAITING_ROWS_MAX = 1_000
 """The backfill pauses while more rows than this are queued, to leave room for writes."""
-CHECKPOINT_ITEMS = 2_000
+CHECKPOINT_ITEMS = 32
+"""An early checkpoint spares the followers the change rows that it passes."""
 
 
 class IndexLag(NamedTuple):
@@ -160,9 +161,11 @@ class IndexSender(Feed):
         if table is None:  # dropped, or not known here yet
             self._failed(batch)
             return
-        write = storage_pb2.IndexWrite(
-            source=self.hosted.partition_id, position=batch.position, rows=[_wire_row(row) for row in batch.rows]
-        )
+        write = storage_pb2.IndexWrite(source=self.hosted.partition_id, position=batch.position)
+        add = write.rows.add
+        for row in batch.rows:
+            sent = add()  # filled in place: the constructor would copy the row twice more
+            sent.key, sent.stored, sent.position = row.key, row.stored, row.position
         call = Call(table, batch.rows[0].key, write, partition=batch.destination)
         self._requests.submit(call, partial(self._answered, batch))
 
@@ -223,7 +226,3 @@ def _next_touch(store: Store, index: int, through: bytes) -> bytes:
                 done = False
                 break
     return encode_touch(index, keys, keys[-1] if keys else through, done=done)
-
-
-def _wire_row(row: FedRow) -> storage_pb2.IndexRow:
-    return storage_pb2.IndexRow(key=row.key, stored=row.stored, position=row.position)

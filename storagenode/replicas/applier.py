@@ -21,7 +21,8 @@ PASSES_MAX: Final = 10
 TURN_PASSES: Final = 4
 TURN_BYTES_MAX: Final = 512 << 10
 """A partition has its turn in every fourth pass, or at this size. Larger batches share more pages, and a mark that is
-set and removed within one batch never reaches the store. Turns keep the pause of each pass short.
+set and removed within one batch never reaches the store. Turns keep the pause of each pass short. A
+leader that feeds readers applies in every pass, which bounds the lag of its indexes.
 """
 BACKLOG: Final = 32
 """While more replicas than this wait, each turn also applies this many urgent ones: new leaders serve only then."""
@@ -80,7 +81,8 @@ class Applier:
             if not (may_defer and last_pass > self._passes and _awaits_turn(hosted, tick))
         ]
         for rank, (hosted, last_pass) in enumerate(due):
-            if rank < SMALL_PER_PASS or last_pass <= self._passes or not hosted.applying.is_small:
+            is_due = rank < SMALL_PER_PASS or last_pass <= self._passes or hosted.feeds_readers
+            if is_due or not hosted.applying.is_small:
                 del self._gathering[hosted]
                 self._waiting[hosted] = None
         self._wanted.set()
@@ -94,4 +96,5 @@ class Applier:
 
 
 def _awaits_turn(hosted: HostedReplica, tick: int) -> bool:
-    return (tick + hosted.partition_id) % TURN_PASSES != 0 and hosted.applying.size < TURN_BYTES_MAX
+    is_early = (tick + hosted.partition_id) % TURN_PASSES != 0
+    return is_early and not hosted.feeds_readers and hosted.applying.size < TURN_BYTES_MAX

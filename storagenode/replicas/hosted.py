@@ -258,8 +258,7 @@ class HostedReplica:
             self.applying.flush()  # a long apply would block reads, so finish it before replying
         else:
             self.answers.leave_up_to(entries[-1].position)
-            has_readers = bool(self.partition.readers.positions)
-            soon = self.replica.role == "leader" and (has_readers or not self.serving)
+            soon = self.replica.role == "leader" and (self.partition.readers.are_urgent or not self.serving)
             if self.partition.observers and not soon:  # its children are prepared
                 soon = any(is_seal(entry.payload) for entry in entries)
             self.events.apply_later(self, soon=soon)
@@ -282,7 +281,7 @@ class HostedReplica:
         if self.partition.split is not None:
             self.events.sealed(self)
         self._propose_schema()
-        if self.partition.readers.positions and self.replica.role == "leader":
+        if self.feeds_readers:
             self.events.changed(self)
 
     def _role_changed(self) -> None:
@@ -305,6 +304,11 @@ class HostedReplica:
     def serving(self) -> bool:
         """Whether this replica leads, may write and knows its schema."""
         return self.replica.may_write() and self.partition.schema is not None
+
+    @property
+    def feeds_readers(self) -> bool:
+        """Whether this replica leads, and an index, a region or the archive follows its changes."""
+        return self.replica.role == "leader" and bool(self.partition.readers.positions)
 
     @property
     def owns_keys(self) -> bool:

@@ -6,6 +6,9 @@ The result depends only on the entries and the store, so all replicas compute th
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable
+from functools import partial
+from math import inf
 from typing import Final
 
 from trizone.dynamo import codec
@@ -84,6 +87,7 @@ class WriteBatchBuilder:
         self._is_global = is_global(schema)
         self._tokens = TokenUpdates(store, self.batch)
         self._store = store
+        self._changes: list[tuple[int, Callable[[], bytes]]] = []  # positions, and what encodes their rows
         self._last: Entry | None = None
         self._was_sealed = lineage.seal is not None
         self._stamp, self._items, self._size = before.stamp, before.items, before.size
@@ -204,37 +208,42 @@ class WriteBatchBuilder:
             case TouchCommand():
                 self.readers = self.readers.touched(command, position, self.batch)
                 if command.keys and self.readers.follows:
-                    self._change(position, encode_touch(command.index, command.keys))
+                    self._changes.append((position, partial(encode_touch, command.index, command.keys)))
 
-    def _change(self, position: int, row: bytes) -> None:
-        """Add a change row."""
-        changes = self.batch.changes
-        number = changes[-1][1] + 1 if changes and changes[-1][0] == position else 0
-        changes.append((position, number, row))
+    def _add_change_rows(self) -> None:
+        """A follower often applies a change together with the checkpoint that passes it. That one needs no row."""
+        passed, rows = self.readers.passed if self.readers else inf, self.batch.changes
+        for position, encode in self._changes:
+            if position > passed:
+                rows.append((position, rows[-1][1] + 1 if rows and rows[-1][0] == position else 0, encode()))
+        self.batch.passed_changes = len(self._changes) - len(rows)
+
+    def _change_row(self, key: bytes, before: bytes | None, written: bytes, taken: int) -> bytes:
+        return encode_change(key, self._stored(key) if before is None else before, written, taken)
 
     def _before(self, key: bytes) -> bytes:
-        """The item's stored bytes including this batch's writes; empty if it does not exist.
+        """The item's stored bytes including this batch's writes; empty if it does not exist."""
+        return (self.batch.items[key] or b"") if key in self.batch.items else self._stored(key)
 
-        Raises StoreBroken if they are damaged, since nothing may be derived from them.
-        """
-        if key in self.batch.items:
-            return self.batch.items[key] or b""
+    def _stored(self, key: bytes) -> bytes:
+        """Those from before this batch. Raises StoreBroken if they are damaged: nothing may be derived from them."""
         stored = self._store.get(key)
         if stored is None:
             return b""
         try:
-            codec.verify(key, stored)
+            codec.opened(key, stored)
         except codec.CorruptItem as error:
             raise StoreBroken(f"an item that a write replaces is damaged: {error}") from error
         return stored
 
     def _write(self, key: bytes, written: bytes, old_size: int, position: int, taken: int = 0) -> None:
         """Add an item's new stored bytes or tombstone. `taken`: the local stamp, for a write from another region."""
-        before = b""
-        if self.readers.follows or self.expiry is not None or self.local is not None:
-            before = self._before(key)
+        is_needed = self.expiry is not None or self.local is not None or key in self.batch.items
+        before = self._before(key) if is_needed else b""
         if self.readers.follows:
-            self._change(position, encode_change(key, before, written, taken))
+            self._changes.append(
+                (position, partial(self._change_row, key, before if is_needed else None, written, taken))
+            )
         if self.expiry is not None:
             self.expiry.moved(self.batch, key, before, written)
         flags, size, stamp = codec.summary_of(written)
@@ -261,6 +270,8 @@ class WriteBatchBuilder:
     def finish(self) -> WriteBatch:
         """The whole batch."""
         self.marks.write()
+        if self._changes:
+            self._add_change_rows()
         assert not (self._was_sealed and (self.batch.items or self.ids)), "a sealed partition takes a write"
         last = self._last
         if last is not None:

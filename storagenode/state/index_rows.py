@@ -46,14 +46,14 @@ class IndexRows:
         after, seen = self._in_flight.get(write.source) or (0, self.taken(write.source))
         if write.position <= seen:
             return Answer(DONE, after)
-        rows = []
-        for row in write.rows:
+        rows, items = [], self._items
+        for row in write.rows[:]:
             if row.position > seen:
-                old, _ = self._items.current(row.key)
-                rows.append(IndexRowWrite(row.key, row.stored, old.size))
-                self._items.put_row_in_flight(row.key, row.stored or None, position)
-                size = codec.size_of(row.stored) if row.stored else 0
-                self._items.meter.count_index_row(row.key, write_units(old.size, size))
+                key, stored = row.key, row.stored
+                old_size = items.current(key)[0].size
+                rows.append(IndexRowWrite(key, stored, old_size))
+                items.put_row_in_flight(key, stored or None, position)
+                items.meter.count_index_row(key, write_units(old_size, codec.size_of(stored) if stored else 0))
         self._in_flight.put(write.source, position, write.position)
         return Propose(encode_index_write(write.source, write.position, rows), DONE)
 
@@ -76,8 +76,8 @@ def add_rows(command: IndexWriteCommand, batch: WriteBatch) -> tuple[int, int, i
         items += bool(row.stored) - (row.old_size > 0)
         size -= row.old_size
         if row.stored:
-            header = codec.header_of(row.stored)
-            size += header.size
-            stamp = max(stamp, header.stamp)
+            _, row_size, row_stamp = codec.summary_of(row.stored)
+            size += row_size
+            stamp = max(stamp, row_stamp)
     batch.meta[_TAKEN + b"%d" % command.source] = _POSITION.pack(command.position)
     return items, size, stamp

@@ -129,7 +129,7 @@ class Items:
 
     def put_row_in_flight(self, key: bytes, stored: bytes | None, position: int) -> None:
         """Record an encoded row of a global index, or its deletion, by the entry at `position`."""
-        self._rows.put(key, position, stored)
+        self._rows[key] = (position, stored)
 
     def tombstone(self, key: bytes) -> bytes | None:
         """The unverified tombstone of a global table's missing item, in flight or applied."""

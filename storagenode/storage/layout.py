@@ -179,7 +179,7 @@ def change_place(key: bytes) -> tuple[int, int]:
 
 def changes_to_forget(batch: WriteBatch) -> int:
     """The limit on change rows that one write deletes: more than it adds, but bounded in cost."""
-    return FORGOTTEN_ROWS_MAX + 2 * len(batch.changes)
+    return FORGOTTEN_ROWS_MAX + 2 * len(batch.changes) + batch.passed_changes
 
 
 def format_row(partition: int, replica: int) -> bytes:

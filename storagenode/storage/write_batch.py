@@ -60,6 +60,8 @@ class WriteBatch:
     """Hash of a partition key → size of its item collection in DynamoDB's bytes; 0: it is gone."""
     changes: list[tuple[int, int, bytes]] = field(default_factory=list)
     """(position, number among the changes of that entry, change row)."""
+    passed_changes: int = 0
+    """How many changes got no row, because every reader has passed them."""
     rows: dict[bytes, bytes | None] = field(default_factory=dict)
     """Rows of other kinds, by their whole keys (`layout`): value, or None to delete."""
     meta: dict[bytes, bytes | None] = field(default_factory=dict)

@@ -78,8 +78,8 @@ def summary_of(stored: bytes | memoryview) -> tuple[int, int, int]:
 
 def size_of(stored: bytes | memoryview) -> int:
     """The item's size in DynamoDB's bytes, of stored bytes that passed `verify`."""
-    (size,) = _SIZE.unpack_from(stored, _SIZE_AT)
-    return int(size)
+    size: int = _SIZE.unpack_from(stored, _SIZE_AT)[0]
+    return size
 
 
 def body_of(stored: bytes | memoryview) -> bytes:

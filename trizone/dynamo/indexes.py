@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+import msgspec
 
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import index_row_key
@@ -10,7 +10,7 @@ from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import Item, dump
 
 
-class IndexEntry(NamedTuple):
+class IndexEntry(msgspec.Struct, frozen=True):
     """An item as an index holds it."""
 
     key: bytes

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from binascii import a2b_base64
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from hashlib import blake2b
 
 from trizone.dynamo import number
@@ -99,18 +100,21 @@ def index_row_key(schema: KeySchema, types: Mapping[str, ScalarType], item: Item
     An index leaves out items that lack one of its key attributes, and those that were stored before it was made with a
     value that cannot be a key.
     """
-    hashes, ranges = _contents(schema.hash, types, item), _contents(schema.range, types, item)
+    hashes = _contents(schema.hash, types, item, HASH_KEY_SIZE_MAX)
+    ranges = _contents(schema.range, types, item, RANGE_KEY_SIZE_MAX) if schema.range else ()
     if hashes is None or ranges is None:
         return None
-    if not _fits(hashes, HASH_KEY_SIZE_MAX) or not _fits(ranges, RANGE_KEY_SIZE_MAX):
-        return None
-    parts = [encode_range(kind, content) for kind, content in ranges]
-    return b"".join((index_partition_hash(schema, item), *parts, base_hash(base_key)))
+    key = partition_hash(*hashes[0]) if len(hashes) == 1 else index_partition_hash(schema, item)
+    for kind, content in ranges:
+        key += encode_range(kind, content)
+    return key + base_hash(base_key)
 
 
-def _contents(names: Sequence[str], types: Mapping[str, ScalarType], item: Item) -> list[tuple[ScalarType, str]] | None:
-    """Type and content of each of these key attributes, None if one is missing, empty, or of another type."""
-    found = []
+def _contents(
+    names: Sequence[str], types: Mapping[str, ScalarType], item: Item, limit: int
+) -> list[tuple[ScalarType, str]] | None:
+    """Type and content of each key attribute; None if one is missing, empty or of another type, or exceed `limit`."""
+    found, length = [], 0
     for name in names:
         kind = types[name]
         value = item.get(name)
@@ -118,16 +122,12 @@ def _contents(names: Sequence[str], types: Mapping[str, ScalarType], item: Item)
         if not content:
             return None
         found.append((kind, content))
-    return found
+        length += len(content)
+    is_short = 4 * length <= limit  # a character never takes more than four bytes
+    return found if is_short or sum([_SIZES[kind](content) for kind, content in found]) <= limit else None
 
 
-def _fits(contents: list[tuple[ScalarType, str]], limit: int) -> bool:
-    """Whether key attributes are together not over `limit` bytes; a character never takes more than four."""
-    if 4 * sum([len(content) for _, content in contents]) <= limit:
-        return True
-    return sum([_SIZES[kind](content) for kind, content in contents]) <= limit
-
-
+@lru_cache(maxsize=512)  # a change needs it for each index, before and after
 def base_hash(base_key: bytes) -> bytes:
     """The suffix of an index row key. It makes rows with equal index keys unique and orders them stably."""
     return blake2b(base_key, digest_size=HASH_SIZE).digest()
@@ -218,7 +218,10 @@ def validate_index_keys(table: Table, item: Item, before: Item | None = None) ->
     """
     if not table.local_indexes and not table.global_indexes:
         return
-    for index in sorted((*table.local_indexes, *table.global_indexes), key=lambda index: index.name):
+    indexes, types = (*table.local_indexes, *table.global_indexes), table.attribute_types
+    if all(0 < len(item[name].get(kind, "")) <= _LENGTH_SAFE_IN_INDEX for name, kind in types.items() if name in item):
+        return
+    for index in sorted(indexes, key=lambda index: index.name):
         changed = [
             name
             for name in index.keys.attributes
@@ -262,6 +265,7 @@ def range_key_too_large() -> ApiError:
 
 # A shorter content fits into every key, whatever its type and characters.
 _LENGTH_SAFE = RANGE_KEY_SIZE_MAX // 4
+_LENGTH_SAFE_IN_INDEX = _LENGTH_SAFE // RANGE_ATTRIBUTES_MAX
 
 
 def _check_content(table: Table, name: str, content: str) -> None:

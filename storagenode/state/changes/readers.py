@@ -130,10 +130,14 @@ class ChangeReaders:
     span: ChangeSpan = field(default_factory=ChangeSpan)
     follows: bool = field(init=False, compare=False)
     """Whether new writes need change rows."""
+    are_urgent: bool = field(init=False, compare=False)
+    """Whether a region or a backfill waits for each entry. A read of an index asks for what it needs."""
 
     def __post_init__(self) -> None:
         streamed = any(not stream.end for stream in self.streams.values())
         object.__setattr__(self, "follows", bool(self.positions) or streamed)
+        is_urgent = any(id_ >= _REGION_FILL or not fill.done for id_, fill in self.fills.items())
+        object.__setattr__(self, "are_urgent", is_urgent or bool(self.positions and self.span.end))
 
     def __bool__(self) -> bool:
         return bool(self.positions or self.streams)

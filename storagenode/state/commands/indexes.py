@@ -14,7 +14,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+
+import msgspec
 
 INDEX_WRITE, READ, TOUCH = 20, 21, 22
 
@@ -27,7 +28,7 @@ _TOUCH = struct.Struct("<BBQBH")
 _KEY = struct.Struct("<H")
 
 
-class IndexRowWrite(NamedTuple):
+class IndexRowWrite(msgspec.Struct, frozen=True):
     """An index row's new state. An empty `stored` deletes it; `old_size` is 0 if it did not exist."""
 
     key: bytes
@@ -70,7 +71,7 @@ def encode_index_write(source: int, position: int, rows: Sequence[IndexRowWrite]
 
 
 def decode_index_write(payload: bytes) -> IndexWriteCommand:
-    """Decode the payload of a TOUCH entry."""
+    """Decode the payload of an INDEX_WRITE entry."""
     _, _, source, position, count = _INDEX_WRITE.unpack_from(payload)
     rows, at = [], _INDEX_WRITE.size
     for _ in range(count):
@@ -91,7 +92,7 @@ def encode_read(positions: Mapping[bytes, int]) -> bytes:
 
 
 def decode_read(payload: bytes) -> ReadCommand:
-    """Decode the payload of a TOUCH entry."""
+    """Decode the payload of a READ entry."""
     _, _, count = _READ.unpack_from(payload)
     positions, at = {}, _READ.size
     for _ in range(count):

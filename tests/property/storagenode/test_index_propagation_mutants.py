@@ -58,7 +58,7 @@ def rows_out_of_order(patch: pytest.MonkeyPatch) -> None:
         destination.waiting[row.key] = row
 
     patch.setattr(IndexFeed, "_add", add)
-    patch.setattr(IndexFeed, "_count", nothing)
+    patch.setattr(IndexFeed, "_uncount", nothing)
 
 
 def rows_taken_twice(patch: pytest.MonkeyPatch) -> None:
@@ -153,7 +153,7 @@ def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _rou
         if sent := self._destinations[id_].sent:
             self.failed(sent)
         for row in self._destinations.pop(id_).waiting.values():
-            self._count(row, -1)
+            self._uncount((row,))
 
 
 @pytest.mark.parametrize(

@@ -58,7 +58,7 @@ def _action_keys(operation: pb.Transact | pb.Prepare) -> Sequence[bytes]:
 
 
 def _row_keys(operation: pb.IndexWrite | pb.RegionalWrite) -> Sequence[bytes]:
-    return [row.key for row in operation.rows]
+    return [row.key for row in operation.rows[:]]
 
 
 def _keys_of_all(calls: Iterable[pb.Prepare | pb.Finish]) -> Sequence[bytes]:

@@ -18,7 +18,7 @@ from trizone.storagenode.storage.memory_store import MemoryStore
 
 
 class Replica:
-    is_small = False
+    is_small = feeds_readers = False
 
     partition = SimpleNamespace(applied=SimpleNamespace(position=1))
 
@@ -138,12 +138,17 @@ def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
 
 
 @pytest.mark.parametrize(
-    ("size", "ample_space", "applies"), [(1000, True, 5), (512 << 10, True, 20), (1000, False, 20)]
+    ("size", "ample_space", "feeds", "applies"),
+    [(1000, True, False, 5), (512 << 10, True, False, 20), (1000, False, False, 20), (1000, True, True, 20)],
 )
-def test_entries_gather_for_longer_unless_they_are_large_or_space_is_scarce(size, ample_space, applies):
+def test_entries_gather_for_longer_unless_they_are_large_or_awaited_or_space_is_scarce(
+    size, ample_space, feeds, applies
+):
     async def applies_in_a_second():
         batches, applier = [], Applier(lambda: ample_space)
-        hosted = Mock(partition_id=4, applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock()))
+        hosted = Mock(
+            partition_id=4, feeds_readers=feeds, applying=ApplyQueue(MemoryStore(), batches.append, Mock(), Mock())
+        )
         running = asyncio.create_task(applier.run())
         for _ in range(101):
             hosted.applying.entries.append(Entry(1, 1, bytes(size), NORMAL))

@@ -13,7 +13,7 @@ from trizone.dynamo.change import Change, ChangeRow, Touch, decode_change
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.dynamo.values import Item, load
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.state.changes.readers import ChangeReaders, Fill, index_reader
+from trizone.storagenode.state.changes.readers import ChangeReaders, Fill, index_reader, region_fill, region_reader
 from trizone.storagenode.state.commands.indexes import encode_read, encode_touch
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
@@ -172,3 +172,25 @@ def test_a_write_tells_the_units_of_global_indexes() -> None:
     assert units(g={"S": "x"}, big={"S": "y" * 3_000}) == [3]
     assert units(g={"S": "z"}, big={"S": "y" * 3_000}) == [6]
     assert units() == [3]
+
+
+@pytest.mark.parametrize("passed", range(5))
+def test_changes_that_a_checkpoint_in_the_same_batch_passes_leave_the_same_rows(passed):
+    leaders = [Leader(table=FOLLOWED), Leader(table=FOLLOWED)]
+    for leader, together in zip(leaders, (True, False), strict=True):
+        leader.put(item("b", 1, x={"N": "0"}))
+        leader.apply()
+        first = leader.position
+        for number, name in enumerate("abab"):
+            leader.put(item(name, 1, x={"N": str(number)}))
+        leader._append(encode_read({READER: first + passed}))
+        leader.apply(together=together)
+    assert images(leaders[0].store) == images(leaders[1].store)
+    assert [position for position, _, _ in images(leaders[0].store)] == list(range(first + passed + 1, first + 5))
+
+
+def test_only_regions_and_backfills_want_each_entry_applied_at_once():
+    filled, filling = Fill(True, 1), Fill(False, 1)
+    assert not ChangeReaders({READER: 1}, {70: filled}).are_urgent
+    assert ChangeReaders({READER: 1}, {70: filling}).are_urgent
+    assert ChangeReaders({region_reader(2): 1}, {region_fill(2): filled}).are_urgent
