@@ -22,6 +22,8 @@ def calls_of(request: storage_pb2.Request, first: int) -> list[WriteCall]:
     """The calls from the one with index `first` on. Only groups and batches have more than one."""
     operation = getattr(request, request.WhichOneof("operation"))
     match operation:
+        case storage_pb2.Put() | storage_pb2.Update() | storage_pb2.Delete():
+            return [WriteCall(request.operation_id, (operation,))]
         case storage_pb2.Writes(atomic=False):
             writes = _columns(operation) + _actions(operation)
             if ids := operation.operation_ids[first:]:
@@ -32,9 +34,7 @@ def calls_of(request: storage_pb2.Request, first: int) -> list[WriteCall]:
             return [WriteCall(id_, _actions(prepare), prepare) for id_, prepare in members]
         case storage_pb2.Writes() | storage_pb2.Transact() | storage_pb2.Prepare():
             return [WriteCall(request.operation_id, _actions(operation), operation)]
-        case storage_pb2.Batch():
-            return [WriteCall(request.operation_id, _columns(operation))]
-    return [WriteCall(request.operation_id, (operation,))]
+    return [WriteCall(request.operation_id, _columns(operation))]  # a Batch
 
 
 def _columns(writes: storage_pb2.Writes | storage_pb2.Batch) -> list[ItemWrite]:

@@ -50,7 +50,9 @@ class Deduplication:
 
     def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
         """The calls up to the first that may have an earlier answer."""
-        return takewhile(lambda call: not self._knows_any([call]), calls) if self._knows_any(calls) else calls
+        if calls and self._knows_any(calls):
+            return takewhile(lambda call: not self._knows_any([call]), calls)
+        return calls
 
     def _knows_any(self, calls: Sequence[WriteCall]) -> bool:
         ids = [call.operation_id for call in calls]
