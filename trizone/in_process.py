@@ -71,7 +71,7 @@ class Cluster:
         with Cluster() as cluster:
             client = boto3.client("dynamodb", endpoint_url=cluster.endpoint, ...)
 
-    Also an asynchronous context manager. Start one per test run rather than one per test, and give tables random names.
+    Also an asynchronous context manager.
     With `credentials`, an access key and its secret, requests must be signed with them; otherwise signatures are not
     checked. `settings` accepts those of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
     `NODE_SETTINGS` and `ADMIN_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.

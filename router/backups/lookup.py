@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Any, Final
 
-from trizone.cluster.archive.records import BACKUPS, RESTORE, Backup, Restore
+from trizone.cluster.archive.records import BACKUPS, RESTORE, Backup, Restore, restore_job_id
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
 from trizone.router.tables.table_description import table_arn
 
@@ -57,3 +58,9 @@ def running_restores(context: RequestContext) -> list[Restore]:
 def is_being_restored(arn: str, context: RequestContext) -> bool:
     """Whether a restore reads this backup."""
     return any(restore.summary.get("SourceBackupArn") == arn for restore in running_restores(context))
+
+
+def restore_summary(table: Table, context: RequestContext) -> dict[str, Any]:
+    """The member of DescribeTable for a table that is being restored."""
+    job = JOBS.get(context.catalog.topology.records, restore_job_id(table.table_id)) if table.loading else None
+    return {} if job is None else {"RestoreSummary": job.details(Restore).summary}

@@ -61,12 +61,6 @@ async def start_restore(
     return orjson.dumps({"TableDescription": _description(restore, context)})
 
 
-def restore_summary(table: Table, context: RequestContext) -> dict[str, Any]:
-    """The member of DescribeTable for a table that is being restored."""
-    job = JOBS.get(context.catalog.topology.records, restore_job_id(table.table_id)) if table.loading else None
-    return {} if job is None else {"RestoreSummary": job.details(Restore).summary}
-
-
 async def _create_table(job: Job, job_id: str, context: RequestContext) -> None:
     """The table and its job are one change, so a restore that is refused cannot start later."""
     restore = job.details(Restore)

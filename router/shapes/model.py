@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
 from importlib.resources import files
 from typing import Any
@@ -21,6 +22,6 @@ def model(package: str = __package__) -> dict[str, Any]:
 
 
 @cache
-def shapes(service: str = DYNAMODB_TARGET) -> dict[str, OperationShape]:
+def shapes(service: str = DYNAMODB_TARGET) -> Mapping[str, OperationShape]:
     """The operations of DynamoDB or of its streams, by name. `service` is the prefix of their X-Amz-Target."""
     return compile_service(model()["services"][service])

@@ -11,10 +11,11 @@ Attribute values are not entered: `dynamo.values` checks them while it makes the
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.dynamo.errors import serialization
 from trizone.router.shapes import rules
 from trizone.router.shapes.batch_errors import BATCH_OPERATIONS, check_batch
@@ -103,17 +104,19 @@ def _gathered(shape: Shape, body: dict[str, Any]) -> list[str]:
     return errors
 
 
-def compile_service(service: dict[str, Any], prefix: str = "") -> dict[str, OperationShape]:
+def compile_service(service: dict[str, Any], prefix: str = "") -> Mapping[str, OperationShape]:
     """The operations of one service of `model.json`, by name. `prefix` starts their names inside the router."""
     compiler = _Compiler(service["shapes"], frozenset(service["operations"].values()))
-    operations = {}
-    for operation, name in service["operations"].items():
+
+    def compile_operation(operation: str) -> OperationShape:
+        name = service["operations"][operation]
         members = service["shapes"][name]["members"] if name else {}
         # GetShardIterator and similar operations name streams; global table operations name other resources.
         names_table = members.get("TableName") == "TableArn"
         shape = compiler.shape(name) if name else None
-        operations[operation] = OperationShape(prefix + operation, shape, names_table, service["shapes"])
-    return operations
+        return OperationShape(prefix + operation, shape, names_table, service["shapes"])
+
+    return LazyMapping(service["operations"], compile_operation)
 
 
 # --- compilation ---

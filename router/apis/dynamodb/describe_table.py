@@ -15,7 +15,7 @@ from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
-from trizone.router.backups.restores import restore_summary
+from trizone.router.backups.lookup import restore_summary
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.tables.index_description import Counts

@@ -30,6 +30,34 @@ def test_each_test_starts_without_tables_and_leaves_the_shared_ones(trizone, sha
     assert client_at(trizone).describe_table(TableName=shared_table)["Table"]["TableStatus"] == "ACTIVE"
 
 
+@pytest.fixture(scope="module")
+def earlier():
+    return []
+
+
+@pytest.mark.parametrize("ending", ["running", "stopped", "running again"])
+def test_nothing_is_left_from_the_test_before(trizone_cluster, trizone_client, earlier, ending):
+    streams = trizone_cluster.client("dynamodbstreams")
+    assert trizone_client.list_tables()["TableNames"] == streams.list_streams()["Streams"] == []
+    assert trizone_client.list_backups()["BackupSummaries"] == trizone_cluster.faults.list() == []
+    table = create_table(trizone_client)
+    put = {"Put": {"TableName": table, "Item": {"id": {"S": ending}}}}
+    trizone_client.transact_write_items(TransactItems=[put], ClientRequestToken="the same")
+    partition_ids = trizone_cluster.split(table, at="m")
+    for cluster, ids in earlier:
+        assert partition_ids == ids
+        with pytest.raises(RuntimeError, match="not running"):
+            cluster.kill(cluster.nodes[0])
+    earlier.append((trizone_cluster, partition_ids))
+    stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+    trizone_client.update_table(TableName=table, StreamSpecification=stream)
+    trizone_client.create_backup(TableName=table, BackupName="left")
+    trizone_cluster.faults.throttle()
+    trizone_cluster.kill(trizone_cluster.nodes[0])
+    if ending == "stopped":
+        trizone_cluster.close()
+
+
 def test_reset_removes_protected_tables_and_tokens_and_starts_killed_nodes(trizone_cluster, trizone_client):
     for _ in range(2):
         table = create_table(trizone_client)

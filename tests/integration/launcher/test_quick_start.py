@@ -10,7 +10,12 @@ from tests.tidy.sources import ROOT
 HEAVY = (
     *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client"),
     *("trizone.cli", "trizone.formats.reader", "trizone.launcher.composition", "trizone.replicator"),
-    *("trizone.router.partiql", "trizone.router.transfers.export_job", "trizone.router.apis.dynamodb.update_table"),
+    *(
+        "trizone.router.partiql",
+        "trizone.router.backups.restore_job",
+        "trizone.router.transfers.export_job",
+        "trizone.router.apis.dynamodb.update_table",
+    ),
 )
 FIRST_TEST = """
 import json, pathlib, sys
@@ -19,6 +24,7 @@ from tests.integration.launcher.tables import create_table
 def test_first(trizone_client):
     table, key = create_table(trizone_client), {"id": {"S": "a"}}
     trizone_client.put_item(TableName=table, Item=key, ConditionExpression="attribute_not_exists(id)")
+    trizone_client.describe_table(TableName=table)
     assert trizone_client.scan(TableName=table)["Count"] == 1
     loaders = {name: type(getattr(module, "__loader__", None)).__name__ for name, module in sys.modules.items()}
     pathlib.Path("loaders.json").write_text(json.dumps(loaders))
