@@ -73,7 +73,7 @@ class Results:
         return "\n".join((head, f'<text x="5" y="15" font-size="13">{self.unit}</text>', *bars, "</svg>", ""))
 
     def write(self, path: Path) -> None:
-        """Write PATH.json, PATH.md and PATH.svg, with date, machine and command."""
+        """Write the figures, the tables and the plot under this name, with date, machine and command."""
         path.parent.mkdir(parents=True, exist_ok=True)
         date = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
         machine = f"{platform.machine()}, {os.cpu_count()} cores, {platform.system()} {platform.release()}"
