@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 
 from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, UpdateRefused
@@ -63,10 +64,10 @@ class CatalogUpdates:
             return
         self._catalog.topology = topology
         self._meters.follow(topology)
-        self._writer.changed(topology)
+        is_urgent = not _only_forgets_partitions(change)
+        self._writer.changed(topology, is_urgent=is_urgent)
         self.follow(change)
-        # Replicas that open or are dropped report when they are done, and nothing waits for news of forgotten ones.
-        if not (self._replicas.changing or change.removed_partitions):
+        if is_urgent and not self._replicas.changing:  # replicas that open or are dropped report when they are done
             self._session.changed()
 
     def follow(self, change: CatalogUpdate) -> None:
@@ -101,3 +102,11 @@ class CatalogUpdates:
                 "node %s was removed from the cluster: stop it; with an empty data directory it joins as a new node",
                 place.name,
             )
+
+
+def _only_forgets_partitions(change: CatalogUpdate) -> bool:
+    """As the last step of a table's deletion does, for which nothing waits."""
+    rest = replace(change, removed_partitions=(), feature_level=0, required_level=0)
+    return bool(change.removed_partitions) and rest == CatalogUpdate(
+        change.cluster_id, change.epoch, change.from_version, change.version
+    )

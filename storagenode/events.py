@@ -78,7 +78,7 @@ class NodeEvents:
     def role_changed(self, hosted: HostedReplica) -> None:
         """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""
         self._reports.touch(hosted.partition_id)
-        if not _is_being_founded(hosted):
+        if not (hosted.dropped or _is_being_founded(hosted)):
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
             self.elections_won += hosted.replica.epoch != hosted.led_epoch
@@ -86,6 +86,11 @@ class NodeEvents:
             self._coordinator.consider(hosted)
             if not _is_being_founded(hosted):
                 self._elections.beat_soon()
+
+    def gone(self, hosted: HostedReplica) -> None:
+        """Report that the replica's drop is complete."""
+        self._reports.touch(hosted.partition_id)
+        self._elections.after_surge(self._session.changed)
 
     def changed(self, hosted: HostedReplica) -> None:
         """Wake propagation to the table's indexes and other regions."""
@@ -128,4 +133,4 @@ class NodeEvents:
 
 def _is_being_founded(hosted: HostedReplica) -> bool:
     """Whether a new partition still awaits its first commit. The report and beat that its leader then sends suffice."""
-    return hosted.replica.epoch == FIRST_EPOCH and not (hosted.replica.commit or hosted.dropped)
+    return hosted.replica.epoch == FIRST_EPOCH and not hosted.replica.commit

@@ -62,6 +62,10 @@ class ReplicaEvents(Protocol[Hosted]):
         """There are entries for replica `peer`; fetch them when the lane to its node is free."""
         ...
 
+    def gone(self, hosted: Hosted) -> None:
+        """The replica's drop is complete."""
+        ...
+
     def role_changed(self, hosted: Hosted) -> None:
         """Leadership was gained or lost, or another leader is known."""
         ...

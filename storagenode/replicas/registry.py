@@ -294,7 +294,7 @@ class Replicas:
         else:  # it was only in memory, so nothing blocks
             self._stores.retire(*ids)
         await durable.wait()
-        self._events.role_changed(hosted)
+        self._events.gone(hosted)
         self._changed(hosted.partition_id)
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:

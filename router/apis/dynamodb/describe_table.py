@@ -34,7 +34,9 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         table = await find_table(body["TableName"], context, restoring=True)
-        items, size, local_indexes = await counts(table, context)
+        (items, size, local_indexes), global_indexes = await asyncio.gather(
+            counts(table, context), index_counts(table, context)
+        )
         description = describe(
             table,
             context.region,
@@ -43,7 +45,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             items=items,
             size=size,
             local_indexes=local_indexes,
-            global_indexes=await index_counts(table, context),
+            global_indexes=global_indexes,
         )
         show_warming(description, table, context.catalog.topology)
         return orjson.dumps({"Table": description | restore_summary(table, context)})
