@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from itertools import starmap
 from typing import Final
 
 from trizone.cluster.faults.messages import FaultState
 from trizone.cluster.faults.model import Fault
 from trizone.dynamo.table import Table
 from trizone.storagenode.node import StorageNode
+from trizone.storagenode.replicas.hosted import HostedReplica
 
 SETTLE_SECONDS: Final = 2.0
 POLL_SECONDS: Final = 0.01
@@ -40,9 +42,11 @@ class NodeFaults:
 
     async def _apply_earlier_writes(self) -> None:
         """A new lag must not hide the writes from before it, which followers learn of with the next heartbeat."""
+        for hosted in list(self._node.replicas):
+            hosted.applying.flush()  # starts their way to the indexes
         await asyncio.sleep(self._node.settings.beat_interval)
         ends = [(hosted, hosted.replica.last_position) for hosted in self._node.replicas if hosted.partition.schema]
-        await self._settle(lambda: all(each.dropped or each.partition.applied.position >= end for each, end in ends))
+        await self._settle(lambda: all(starmap(_applies_up_to, ends)))
 
     def _window(self, rows: Table) -> tuple[float, float] | None:
         table = self._node.topology.table(rows.index_of) if rows.index_of else rows
@@ -72,3 +76,8 @@ class NodeFaults:
         deadline = self._node.clock.boottime() + SETTLE_SECONDS
         while not holds() and self._node.clock.boottime() < deadline:  # noqa: ASYNC110 (no event announces it)
             await asyncio.sleep(POLL_SECONDS)
+
+
+def _applies_up_to(hosted: HostedReplica, position: int) -> bool:
+    hosted.applying.flush()
+    return hosted.dropped or hosted.partition.applied.position >= position

@@ -146,7 +146,7 @@ class RouterConnection:
 class Responder:
     """Sends the reply to one request, or to `count` calls of a group. `first` is the index of its first call."""
 
-    __slots__ = ("connection", "count", "first", "id", "received_at", "request")
+    __slots__ = ("connection", "count", "first", "id", "received_at", "request", "size")
 
     def __init__(self, connection: RouterConnection, request: storage_pb2.Request) -> None:
         self.connection = connection
@@ -154,13 +154,14 @@ class Responder:
         self.id = request.id
         self.count = request.count
         self.first = 0
+        self.size = 0  # of the request in bytes, once it has had to wait
         self.received_at = connection.received_at
 
     def for_calls(self, skipped: int, count: int) -> Responder:
         """The responder of some calls of this group. With a count of 0, one is answered as if it had come alone."""
         part = Responder(self.connection, self.request)
         part.id, part.first = self.id + skipped, self.first + skipped
-        part.count, part.received_at = count, self.received_at
+        part.count, part.received_at, part.size = count, self.received_at, self.size
         return part
 
     def write(self, reply: Result | storage_pb2.Failure) -> None:

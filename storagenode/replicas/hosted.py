@@ -259,6 +259,7 @@ class HostedReplica:
         else:
             self.answers.leave_up_to(entries[-1].position)
             soon = self.replica.role == "leader" and (self.partition.readers.are_urgent or not self.serving)
+            soon |= self._context.stale_reads.active  # an injected lag counts from the apply
             if self.partition.observers and not soon:  # its children are prepared
                 soon = any(is_seal(entry.payload) for entry in entries)
             self.events.apply_later(self, soon=soon)

@@ -91,7 +91,8 @@ class Dispatcher:
         kind = kind_of(request)
         seconds = inf if kind.settles else request.deadline_ms / 1000 or REQUEST_TIME_MAX  # older groups have none
         step, give_up = partial(self._resume, responder), partial(responder.refuse, DEADLINE)
-        until, size = responder.received_at + seconds, (size or request.ByteSize()) + REQUEST_BYTES
+        responder.size = size or responder.size or request.ByteSize()
+        until, size = responder.received_at + seconds, responder.size + REQUEST_BYTES
         stands_alone = not request.count and not kind.settles  # a group has the id of its first call
         is_bulk = kind.is_bulk(getattr(request, kind.field))
         waiting = Waiting(request.id, step, give_up, until, size, stands_alone, is_bulk)
@@ -131,7 +132,7 @@ class Dispatcher:
         elif refusal := mismatch(hosted, request):
             responder.refuse(refusal)
         elif hosted.damage.refuses:
-            refuse_damaged(hosted, responder)
+            refuse_damaged(hosted, responder_of_next(1, responder, self._defer))
         else:
             try:
                 if not kind.reads:

@@ -50,7 +50,7 @@ class Deduplication:
 
     def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
         """The calls up to the first that may have an earlier answer."""
-        if calls and self._knows_any(calls):
+        if self._knows_any(calls):
             return takewhile(lambda call: not self._knows_any([call]), calls)
         return calls
 

@@ -8,6 +8,7 @@ throttled call, a failing transaction, or one that meets a damaged item.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
@@ -64,19 +65,18 @@ class WriteRun:
     def decide(self, first: int) -> Decision:
         """The decision on the calls from index `first` on, as many as it says. Raises only for the first of them."""
         request, known, taken = self._request, self._known, self._calls
-        calls, is_group = calls_of(request, first), bool(request.count)
+        (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
         request_id = request.request_id.split(" ")[first] if is_group else request.request_id
-        if (earlier := known.earlier_answer(calls[0], request_id)) is not None:
+        if (earlier := known.earlier_answer(call, request_id)) is not None:
             return earlier
-        if (answer := self._add(calls[0])) is not None:
-            known.unwritten.add(calls[0].operation_id, answer, request_id)
+        if (answer := self._add(call)) is not None:
+            known.unwritten.add(call.operation_id, answer, request_id)
             return answer
-        for call in known.before_first_retry(calls[1:]):
-            try:
-                if (is_group and self._bytes >= GROUP_BYTES_MAX) or self._add(call) is not None:
-                    break
-            except (CorruptItem, StoreBroken):
-                break
+        if is_group or request.writes.operation_ids:
+            with suppress(CorruptItem, StoreBroken):
+                for call in known.before_first_retry(calls_of(request, slice(first + 1, None))):
+                    if (is_group and self._bytes >= GROUP_BYTES_MAX) or self._add(call) is not None:
+                        break
         if self._marks:
             return self._encode_marks()
         # Older followers read the entry of a lone call, and a router accepts its reply in place of a group's.

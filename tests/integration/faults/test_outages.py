@@ -6,6 +6,8 @@ from botocore.exceptions import ClientError, ConnectionClosedError
 from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, STREAM, create_table, get, ids, key, put
 from tests.support.launching import eventually
 from trizone import Cluster
+from trizone.storagenode.replicas.applier import Applier
+from trizone.storagenode.state.stale_reads import RowHistory
 
 OUTAGES = {
     "kill": lambda faults, zone: faults.kill(f"{zone}-1"),
@@ -109,3 +111,17 @@ def test_two_regions_write_the_same_item_and_the_later_one_wins(regions):
         assert get(home, table, "lock")["owner"] == {"S": "first"}
     eventually(lambda: get(home, table, "lock")["owner"] == {"S": "second"})
     assert get(europe, table, "lock")["owner"] == {"S": "second"}
+
+
+def test_a_lag_counts_from_the_write_however_late_replicas_would_apply_it(cluster, monkeypatch):
+    monkeypatch.setattr(Applier, "later", lambda *_: None)
+    client = cluster.client()
+    table = create_table(client)
+    put(client, table, "a")
+    cluster.faults.add("stale-reads", lag=600)
+    assert all(client.get_item(TableName=table, Key=key("a")).get("Item") for _ in range(9))
+
+    recorded = []
+    monkeypatch.setattr(RowHistory, "record", lambda _, batch, __: recorded.extend(batch.items))
+    put(client, table, "b")
+    eventually(lambda: len(recorded) == 3)

@@ -189,7 +189,7 @@ def test_below_the_feature_level_only_older_messages_are_sent() -> None:
     requests = list(map(pending, [put("a"), put("b"), batch, transaction]))
     sent = parsed(message_of("c", requests, 1, 0.0, Feature.MULTI_WRITES - 1)).requests
     assert [each.WhichOneof("operation") for each in sent] == ["put", "put", "batch", "transact"]
-    assert calls_of(sent[2], 0) == calls_of(storage_pb2.Request(operation_id=sent[2].operation_id, writes=batch), 0)
+    assert calls_of(sent[2], slice(1)) == calls_of(storage_pb2.Request(operation_id=7, writes=batch), slice(1))
     assert sent[3].transact == storage_pb2.Transact(
         actions=transaction.actions, transaction=b"t" * 16, payload=b"p" * 16
     )

@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.fakes.router import table
 from tests.support.fakes.router_plans import PlanCatalog, PlanExecutor, answer, context, failed, refusal
+from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.keys import partition_hash
@@ -217,7 +218,7 @@ async def test_members_of_one_partition_travel_together() -> None:
     assert found == {"UnprocessedItems": {}}
     together, alone = [call.operation for call in calls]
     assert isinstance(together, storage_pb2.Writes)
-    assert isinstance(alone, storage_pb2.Put)
+    assert isinstance(alone, PlainPut)
     assert list(together.keys) == [partition_hash("S", "b"), partition_hash("S", "d")]
     assert orjson.loads(together.items[0]) == {"pk": {"S": "b"}, "n": {"N": "1"}}
     assert together.items[1] == b"", "a delete"
@@ -228,7 +229,7 @@ async def test_large_members_do_not_share_a_message() -> None:
     large = {"S": "x" * (batch_write_item.GROUP_BYTES // 2)}
     members = [put({"pk": {"S": "b"}, "x": large}), put({"pk": {"S": "d"}, "x": large})]
     _, calls = await answer(batch_write_item.plan, write(hash=members), done(new_size=1))
-    assert [type(call.operation) for call in calls] == [storage_pb2.Put, storage_pb2.Put]
+    assert [type(call.operation) for call in calls] == [PlainPut, PlainPut]
 
 
 async def test_members_that_are_refused_in_a_batch_come_back() -> None:

@@ -46,7 +46,7 @@ class Node:
         getattr(reply, storage_pb2.Reply.DESCRIPTOR.fields_by_number[result].name).MergeFromString(content)
         self.replies += enumerate(replies_to_group(reply) if reply.count else [reply], responder.id)
 
-    def serve(self, request, *, leads_on=True):
+    def serve(self, request, after_first_part=lambda: None):
         """The reply to each call, in order."""
         request.id, request.schema_version, self.hosted.next_position = (
             7,
@@ -54,7 +54,7 @@ class Node:
             self.leader.position + 1,
         )
         self._dispatcher.dispatch(storage_pb2.RequestBatch(requests=[request]), 100, self._router)
-        self.hosted.replica.may_write.return_value = leads_on
+        after_first_part()
         self.hosted.answers.leave_up_to(self.leader.position)
         while self._waiting:
             self._waiting.pop(0).step()
@@ -118,5 +118,25 @@ def test_a_damaged_item_fails_only_the_prepare_that_names_it(monkeypatch):
 def test_lost_leadership_refuses_the_rest_of_a_group_and_all_of_a_batch(is_group, refused):
     node, items = Node(), [item("b", n) for n in range(3)]
     node.leader.put(items[1], operation_id=101)
-    replies = node.serve(puts(items, is_group=is_group), leads_on=False)
+    replies = node.serve(
+        puts(items, is_group=is_group), lambda: node.hosted.replica.may_write.configure_mock(return_value=False)
+    )
     assert [each.HasField("refusal") for each in replies] == refused
+
+
+def test_the_later_parts_of_a_batch_do_not_wait_for_each_other_and_are_refused_once():
+    node, items = Node(), [item("b", n) for n in range(6)]
+    for number in 0, 2, 4:
+        node.leader.put(items[number], operation_id=100 + number)
+    answers, all_proposed = node.hosted.answers, node.leader.position + 3
+    answers.leave_up_to = lambda position: answers.refuse_all(REFUSED) if position == all_proposed else None
+    assert [each.refusal for each in node.serve(puts(items, is_group=False))] == [REFUSED]
+
+
+@pytest.mark.parametrize("is_group", [True, False])
+def test_a_store_that_breaks_between_the_parts_fails_each_write_that_is_left(is_group):
+    node, items = Node(), [item("b", n) for n in range(4)]
+    node.leader.put(items[1], operation_id=101)
+    broken = Mock(refuses=True, beyond_repair=True)
+    replies = node.serve(puts(items, is_group=is_group), lambda: node.hosted.configure_mock(damage=broken))
+    assert [each.HasField("failure") for each in results(replies, is_group=is_group)] == [0, 1, 1, 1]
