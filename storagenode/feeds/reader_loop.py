@@ -9,6 +9,7 @@ After a split a reader finishes the sealed parent before it starts on a child, w
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -28,6 +29,8 @@ from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.store import StoreBroken
 
 TICK_SECONDS: Final = 5.0
+TURN_SECONDS, TURN_PARTITIONS = 0.002, 16
+"""The requests of one turn share a message, and their entries a flush."""
 PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a failed request or rereading damaged rows."""
 BUSY_FILL_SECONDS: Final = 0.05
@@ -129,10 +132,14 @@ class ReaderLoop:
     async def _run_woken(self) -> None:
         while await self._any_woken.wait():
             self._any_woken.clear()
-            woken, self._woken = self._woken, {}
-            for hosted in woken:
-                with self._reporting_damage(hosted):
-                    self.advance(hosted)
+            woken, self._woken = deque(self._woken), {}
+            while woken:
+                turn_ends = self._clock.boottime() + TURN_SECONDS
+                for _ in range(min(len(woken), TURN_PARTITIONS)):
+                    with self._reporting_damage(hosted := woken.popleft()):
+                        self.advance(hosted)
+                    if self._clock.boottime() >= turn_ends:
+                        break
                 await asyncio.sleep(0)
 
     async def _run_paused(self) -> None:
