@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from dataclasses import replace
 
 from trizone.cluster.catalog import convert
-from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, UpdateRefused
+from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology, UpdateRefused
 from trizone.cluster.wire import common_pb2
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.meters import Meters
@@ -18,6 +19,9 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.splits.coordinator import SplitCoordinator
+
+LATER_SECONDS = 0.1
+"""How long a change that nothing depends on may wait to be saved and reported together with the next one."""
 
 _log = logging.getLogger(__name__)
 
@@ -48,6 +52,7 @@ class CatalogUpdates:
         self._coordinator = coordinator
         self._readers = readers
         self._session = session
+        self._later: asyncio.TimerHandle | None = None
 
     def update(self, update: common_pb2.CatalogUpdate) -> None:
         """A change of catalog and topology, from auto-admin."""
@@ -62,12 +67,21 @@ class CatalogUpdates:
         self._catalog.gap = False
         if topology is self._catalog.topology:
             return
+        may_wait = _may_wait(change, self._catalog.topology)
         self._catalog.topology = topology
         self._meters.follow(topology)
-        is_urgent = not _only_forgets_partitions(change)
-        self._writer.changed(topology, is_urgent=is_urgent)
         self.follow(change)
-        if is_urgent and not self._replicas.changing:  # replicas that open or are dropped report when they are done
+        if not may_wait:  # in this turn of the loop: the drops that `follow` has started wait for this save
+            self._save_and_report()
+        elif self._later is None:
+            self._later = asyncio.get_running_loop().call_later(LATER_SECONDS, self._save_and_report)
+
+    def _save_and_report(self) -> None:
+        if self._later is not None:
+            self._later.cancel()
+            self._later = None
+        self._writer.changed(self._catalog.topology)
+        if not self._replicas.changing:  # replicas that open or are dropped report when they are done
             self._session.changed()
 
     def follow(self, change: CatalogUpdate) -> None:
@@ -104,9 +118,10 @@ class CatalogUpdates:
             )
 
 
-def _only_forgets_partitions(change: CatalogUpdate) -> bool:
-    """As the last step of a table's deletion does, for which nothing waits."""
-    rest = replace(change, removed_partitions=(), feature_level=0, required_level=0)
-    return bool(change.removed_partitions) and rest == CatalogUpdate(
-        change.cluster_id, change.epoch, change.from_version, change.version
-    )
+def _may_wait(change: CatalogUpdate, before: Topology) -> bool:
+    """Whether it only ends the creation of tables, or forgets the partitions of deleted ones."""
+    rest = replace(change, tables=(), removed_partitions=(), feature_level=0, required_level=0)
+    if rest != CatalogUpdate(change.cluster_id, change.epoch, change.from_version, change.version):
+        return False
+    known = [before.table(record.table.id) for record in change.tables]
+    return bool(known or change.removed_partitions) and all(table and table.status == "CREATING" for table in known)

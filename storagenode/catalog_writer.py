@@ -14,7 +14,6 @@ from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 
 SAVE_PAUSES, SAVE_PAUSE_MAX = 5, 0.5
 """After a save the writer pauses for this many times as long as the save took, and at most this many seconds."""
-LATER_SECONDS = 1.0
 
 
 class CatalogWriter:
@@ -30,25 +29,15 @@ class CatalogWriter:
         self._saved = asyncio.Event()
         self._saved.set()
         self._awaited = False
-        self._later: asyncio.TimerHandle | None = None
 
-    def changed(self, topology: Topology, *, is_urgent: bool = True) -> None:
-        """Schedule this catalog to be saved. Unless it is urgent, it may share the save of the next change."""
+    def changed(self, topology: Topology) -> None:
+        """Schedule this catalog to be saved."""
         self._topology = topology
-        if is_urgent:
-            self._want()
-        elif self._later is None:
-            self._later = asyncio.get_running_loop().call_later(LATER_SECONDS, self._want)
-
-    def _want(self) -> None:
-        if self._later is not None:
-            self._later.cancel()
-            self._later = None
         self._unsaved.set()
         self._saved.clear()
 
     async def saved(self) -> None:
-        """Wait until all urgent changes are durable. The save may use the ballast: the caller frees space next."""
+        """Wait until the newest catalog is durable. The save may use the ballast, since the caller frees space next."""
         self._awaited = not self._saved.is_set()
         await self._saved.wait()
 

@@ -253,7 +253,8 @@ class ReaderLoop:
             return
         if each.feed.filled:
             each.filled = True
-            self._report()
+            if hosted.wanted_schema is None or hosted.wanted_schema.status != "CREATING":  # else no backfill is awaited
+                self._report()
         elif not fill.done and each.fill_entry <= hosted.partition.applied.position:
             now = self._clock.boottime()
             if now - self._filled_at < BUSY_FILL_SECONDS and self._is_busy():
