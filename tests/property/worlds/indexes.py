@@ -99,6 +99,8 @@ class Log:
 class Leader:
     """Whoever leads a partition, or thinks so. Stands for a HostedReplica, as propagation sees it."""
 
+    wanted_schema = None
+
     def __init__(self, id_: int, log: Log, epoch: int) -> None:
         self.partition_id = id_
         self.log = log

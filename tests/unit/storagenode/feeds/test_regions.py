@@ -46,6 +46,8 @@ class Answers:
 class Hosted:
     """A replica, as far as regions ask for it."""
 
+    wanted_schema = None
+
     def __init__(self, **members: Any) -> None:
         self.__dict__.update(members)
 
