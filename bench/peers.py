@@ -19,8 +19,8 @@ import uvloop
 
 from bench.__main__ import LOAD_CONNECTIONS
 from bench.application import application_test
-from bench.comparison import COMPARISON, indexed_puts
-from bench.harness.calls import prepare
+from bench.comparison import COMPARISON, INDEX_KEYS, indexed_puts
+from bench.harness.calls import call, prepare
 from bench.harness.load import all_of, for_seconds, run
 from bench.harness.peer_servers import PEERS, install, install_moto, started
 from bench.harness.pytest_runs import SUITES, pytest_milliseconds
@@ -36,6 +36,8 @@ FURTHER_TESTS = 20
 PAUSE_S = 0.05
 """Lets a server finish deleting a table before the next one's turn."""
 WARM_UP_S = 0.3
+FAILED_SHARE_MAX = 0.05
+"""More failures are reported. A few percent of the transactions conflict by chance."""
 
 
 class Server(NamedTuple):
@@ -125,28 +127,46 @@ def compare(
             print(f"measuring {row}", flush=True)
             for _ in range(options.rounds):
                 for name, server in servers.items():
-                    rate, details = _measure(server, requests[name], connections, options.seconds)
+                    indexed = f"{tables[name].table}-indexed" if workload == INDEXED else ""
+                    rate, details = _measure(server, requests[name], connections, options.seconds, indexed)
+                    if rate and details["errors"] > FAILED_SHARE_MAX * rate * options.seconds:
+                        results.warnings.append(f"{row}, {name}: {details['errors']} requests of a round failed.")
                     results.add(name, {row: rate})
                     results.details.append({"workload": row, "server": name, **details})
 
 
 def _measure(
-    server: Server, requests: Iterator[bytes], connections: int, seconds: float
+    server: Server, requests: Iterator[bytes], connections: int, seconds: float, indexed: str
 ) -> tuple[float, dict[str, float]]:
-    """Successful requests a second, and the other figures of the measurement."""
+    """Successful requests a second, and the other figures. The time includes updating the `indexed` table's indexes."""
     uvloop.run(run(server.endpoint, for_seconds(requests, WARM_UP_S), connections))
+    _index_lag(server, indexed)
     before = cpu_seconds(server.pids)
     measured = uvloop.run(run(server.endpoint, for_seconds(requests, seconds), connections))
+    lag = _index_lag(server, indexed)
     settling = settle(server.pids)
     answers = len(measured.latencies)
-    return answers / measured.seconds, {
+    return answers / (measured.seconds + lag), {
         "connections": connections,
         "p50_ms": round(1e3 * measured.percentile(0.5), 2),
         "p99_ms": round(1e3 * measured.percentile(0.99), 2),
         "cpu_us": round(1e6 * (cpu_seconds(server.pids) - before) / answers, 1) if answers else 0.0,
         "errors": measured.errors,
+        "index_lag_s": round(lag, 3),
         "settle_s": round(settling, 1),
     }
+
+
+def _index_lag(server: Server, table: str) -> float:
+    """The seconds until the table's indexes have all writes. A read of Trizone's waits for that, for up to a second."""
+    began = time.monotonic()
+    for index in INDEX_KEYS if table else ():
+        waited = 1.0
+        while waited >= 1.0:
+            asked = time.monotonic()
+            call(server.endpoint, "Scan", {"TableName": table, "IndexName": index, "Limit": 1})
+            waited = time.monotonic() - asked
+    return time.monotonic() - began
 
 
 PARTS = {"application": application, "pytest": pytest_runs, "rates": rates, "partitions": partitions}

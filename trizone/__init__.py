@@ -27,5 +27,6 @@ def __getattr__(name: str) -> Any:
 
         with without_garbage_collection():
             from trizone.in_process import Cluster
+        globals()[name] = Cluster  # a second pass would move the caller's garbage to the oldest generation
         return Cluster
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -29,6 +29,7 @@ class Results:
     subjects: tuple[str, ...]
     rounds: dict[str, dict[str, list[float]]] = field(default_factory=dict)
     details: list[dict[str, object]] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     def add(self, server: str, figures: Mapping[str, float]) -> None:
         """Add a round's figures, by workload."""
@@ -51,6 +52,7 @@ class Results:
                 f"Medians of {count} rounds, with the {spread}.\n",
                 _table(self.unit, first, figures),
                 _table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios),
+                *(f"{warning}\n" for warning in self.warnings),
             )
         )
 

@@ -1,10 +1,12 @@
 """A user's first test imports only what it needs. A router in its own process imports nothing while it serves."""
 
+import gc
 import json
 import os
 import subprocess
 import sys
 
+import trizone
 from tests.tidy.sources import ROOT
 
 HEAVY = (
@@ -63,3 +65,9 @@ def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_clus
 
 def test_a_router_process_has_all_its_modules_before_it_serves():
     assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []
+
+
+def test_asking_for_the_cluster_again_leaves_the_garbage_collector_alone(monkeypatch):
+    first, calls = trizone.Cluster, []
+    monkeypatch.setattr(gc, "disable", lambda: calls.append("disable"))
+    assert (trizone.Cluster, calls) == (first, [])

@@ -44,8 +44,8 @@ class LazyMapping(Mapping[_Key, _Value]):
 @contextmanager
 def without_garbage_collection() -> Iterator[None]:
     """For a large import. Its objects all stay, and looking for garbage among them takes a quarter of its time."""
-    was_enabled = gc.isenabled()
-    gc.disable()
+    if was_enabled := gc.isenabled():
+        gc.disable()
     try:
         yield
     finally:
