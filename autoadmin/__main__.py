@@ -17,6 +17,7 @@ from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, until_stopped
 from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.security.access import AUTO_ADMIN
@@ -31,8 +32,9 @@ async def serve(settings: AutoAdminSettings, stop: asyncio.Event) -> None:
     clock = SystemClock()
     security = security_of(settings, AUTO_ADMIN, clock.wall)
     try:
+        claim_folder(settings.data, "state", ephemeral=settings.ephemeral)
         store = LmdbState(settings.data, syncs=not settings.ephemeral)
-    except StateError as error:
+    except (StateError, DurabilityError) as error:
         raise StartError(str(error)) from error
     executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("state")
     transport = GrpcTransport(security)

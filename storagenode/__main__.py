@@ -19,12 +19,14 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, settle_garbage
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.cpu import CpuMeter
+from trizone.cluster.runtime.ephemeral import DurabilityError, claim_folder
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import STORAGE_NODE
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.storagenode import identity
 from trizone.storagenode.catch_up import waiting_for
 from trizone.storagenode.data_folder import FolderError, take_folder
 from trizone.storagenode.faults import NodeFaults
@@ -45,7 +47,8 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     require_bundled_lmdb()
     try:
         settings = take_folder(settings).settings
-    except FolderError as error:
+        claim_folder(settings.data, identity.FILE_NAME, ephemeral=settings.ephemeral)
+    except (FolderError, DurabilityError) as error:
         raise StartError(str(error)) from error
     clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
     transport = GrpcTransport(security_of(settings, STORAGE_NODE, clock.wall))

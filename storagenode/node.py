@@ -214,6 +214,7 @@ class StorageNode:
             self.log.written(batch)
         if self.settings.ephemeral:  # nothing is synced, so the next start is one after a crash of the process
             self.abandon()
+            stop_files.record_steady(self._seams.disk, self.settings.data)
             return
         self.registry.sync()
         self.abandon()
@@ -328,9 +329,7 @@ class StorageNode:
             self.splits.participants,
             self.splits.coordinator,
         )
-        saving = (
-            seams.log_executor if settings.ephemeral else seams.executor
-        )  # without syncs, it needs no thread either
+        saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)
         self.registry: Replicas = Replicas(parts, self._context, self._events, self.timing, self._random, writer.saved)
         self._catalog_updates = CatalogUpdates(

@@ -37,8 +37,6 @@ def open_log(
         # A fresh log would forget the votes of replicas that are still members.
         raise LogBroken(f"the node holds replicas, but its log is lost: {LogCorrupt.REMEDY}")
     stop = stop_files.last_stop(disk, data)
-    if settings.ephemeral and stop is LastStop.MACHINE_CRASHED:
-        raise LogBroken(f"the machine has restarted, and an ephemeral node never synced its log: {LogCorrupt.REMEDY}")
     if stop is LastStop.KEEPS_CRASHING:
         _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
     stores.clear_staged()

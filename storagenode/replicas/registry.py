@@ -39,6 +39,8 @@ from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
 FIRST_VERSION = 1
 """The version of a partition's initial membership."""
 
+OPENS_PER_TURN = 32
+
 _log = logging.getLogger(__name__)
 
 
@@ -91,6 +93,7 @@ class Replicas:
         self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
         self._topology = Topology()
         self._before_drop = before_drop
+        self._opening = asyncio.Semaphore(OPENS_PER_TURN)
         self.young = YoungStores(context.clock, context.space)
 
     # --- from disk ---
@@ -204,12 +207,19 @@ class Replicas:
         """Wait for the records of a new replica. If the node stops first, close its store."""
         try:
             await self._context.flusher.flushed()
+            await self._take_turn()
         except asyncio.CancelledError:
             if store is not None:
                 store.close()
             raise
 
+    async def _take_turn(self) -> None:
+        """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
+        await self._opening.acquire()
+        asyncio.get_running_loop().call_soon(self._opening.release)
+
     async def _open(self, partition: Partition, place: ReplicaPlace, topology: Topology) -> None:
+        await self._take_turn()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
         membership = _founders(partition) if founds else UNKNOWN
         store: Store | None = MemoryStore() if place.log_only else None
@@ -235,7 +245,7 @@ class Replicas:
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
         self._peers.opened(hosted)
-        if hard_state.epoch:  # only here: a replica that was recovered may have led this epoch already
+        if hard_state.epoch and _is_being_created(partition, topology):  # a recovered replica may have led already
             hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
             hosted.perform(hosted.replica.elections.stand(self._context.clock.boottime()))
@@ -379,6 +389,14 @@ def _first_hard_state(partition: Partition, place: ReplicaPlace) -> HardState:
     if partition.first_leader and place.replica in partition.founders:
         return HardState(FIRST_EPOCH, partition.first_leader)
     return HardState(0, 0)
+
+
+def _is_being_created(partition: Partition, topology: Topology) -> bool:
+    """Later, a founder without a log record may have lost its log, and only an election would show that."""
+    table = topology.table(partition.table)
+    if table is not None and table.index_of:
+        table = topology.table(table.index_of)
+    return table is not None and table.status != "ACTIVE"
 
 
 def _founders(partition: Partition) -> Membership:

@@ -14,7 +14,7 @@ _SLOT: Final = struct.Struct("<QQ")
 
 
 class BegunStores:
-    """A file of slots. Like the stores it is not synced, and is not trusted after a crash of the machine.
+    """A file of slots. It is not synced, so a crash of the machine may lose the newest ones.
 
     `add` and `remove` may run in different threads: they share no slot.
     """

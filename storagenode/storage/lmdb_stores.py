@@ -113,8 +113,7 @@ class LmdbStores:
         self._trash.empty(needed)
 
     def discard(self, partition: int, replica: int) -> None:
-        """Throw a closed store away."""
-        self._begun.remove(partition, replica)
+        """Throw a closed store away. It stays listed as begun, since the log must still hold its replica."""
         path = self._path(partition, replica)
         if self._disk.exists(path):
             self._disk.remove_tree(path)

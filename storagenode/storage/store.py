@@ -184,7 +184,7 @@ class Stores(Protocol):
         ...
 
     def has_begun(self, partition: int, replica: int) -> bool:
-        """Whether this run or an earlier one called `begin` for a store that was not thrown away since."""
+        """Whether this run or an earlier one called `begin` for a store that was not retired since."""
         ...
 
     def exists(self, partition: int, replica: int) -> bool:

@@ -363,6 +363,12 @@ def check_settings(settings: Settings) -> None:
         len(set(settings.peers)) != len(settings.peers) or len(settings.others) not in (0, 2)
     ):
         raise SettingsError("peers names the other two members of auto-admin, or nobody if it has only this one.")
+    if (
+        isinstance(settings, StorageNodeSettings | AutoAdminSettings)
+        and settings.ephemeral
+        and not settings.listen.startswith("127.")
+    ):
+        raise SettingsError("ephemeral is for a cluster on one machine: listen on loopback, or turn it off.")
     if isinstance(settings, StorageNodeSettings):
         if not settings.beat_interval < settings.lease < settings.election_timeout_min:
             raise SettingsError(

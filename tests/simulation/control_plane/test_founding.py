@@ -9,10 +9,21 @@ import pytest
 
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.mutants.founding import MUTANTS
-from tests.simulation.scenarios.founding import FIRST, OTHERS, STORIES, create, is_active, run_founding, until
+from tests.simulation.scenarios.founding import (
+    DEFINITION,
+    FIRST,
+    OTHERS,
+    STORIES,
+    create,
+    is_active,
+    run_founding,
+    until,
+)
+from tests.simulation.scenarios.scenario import make_table
 from trizone.autoadmin.catalog import changes
 from trizone.cluster.features import Feature
 from trizone.replication.elections import Elections
+from trizone.storagenode.replicas import registry
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
 
@@ -40,6 +51,34 @@ def test_a_table_becomes_active_without_an_election_or_a_beat(followers_are_late
             await create(world)
             await until(world, lambda: is_active(world))
         assert [(each.replica.role, each.replica.epoch) for each in world.hosted(FIRST)] == [("leader", 1)]
+
+    assert run_founding(1, story) == []
+
+
+def test_a_first_leader_that_opens_its_replica_after_the_table_is_active_does_not_lead():
+    with patch.object(Elections, "lead_first_epoch", autospec=True, side_effect=Elections.lead_first_epoch) as lead:
+        assert run_founding(1, STORIES["first_leader_is_down"]) == []
+    assert lead.call_count == 2, "the other founders call it to no effect"
+
+
+def test_many_new_replicas_open_in_turns():
+    async def story(world):
+        await world.node(FIRST).crash()
+        await make_table(world.client, DEFINITION)
+        for number in range(11):
+            await make_table(world.client, DEFINITION | {"TableName": f"other-{number}"})
+        turns = [0]
+
+        def add(*arguments, original=registry.Replicas._add):
+            if not turns[-1]:
+                asyncio.get_running_loop().call_soon(turns.append, 0)
+            turns[-1] += 1
+            return original(*arguments)
+
+        with patch.object(registry, "OPENS_PER_TURN", 3), patch.object(registry.Replicas, "_add", add):
+            world.cluster.start()
+            await until(world, lambda: sum(turns) == 12)
+        assert max(turns) <= 3
 
     assert run_founding(1, story) == []
 

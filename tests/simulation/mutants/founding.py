@@ -40,8 +40,8 @@ def mutant(story, symptom="is led twice"):
 
 @mutant(founding.first_leader_loses_power_before_any_flush)
 def lead_before_the_flush():
-    """A founder leads before its log knows of it, so it opens as new once more."""
-    with patch.object(Replicas, "_flushed", AsyncMock()):
+    """A founder leads before its log knows of it, so it opens as new once more. The unsynced list is lost too."""
+    with patch.object(Replicas, "_flushed", AsyncMock()), patch.object(LmdbStores, "has_begun", lambda *_: False):
         yield
 
 
@@ -69,7 +69,7 @@ def first_leader_is_the_preferred_one():
     def preferred(first):
         return lambda partition, place: first(replace(partition, first_leader=partition.preferred_leader), place)
 
-    with patched(registry, "_first_hard_state", preferred):
+    with patched(registry, "_first_hard_state", preferred), _catalog_lags():
         yield
 
 
@@ -87,7 +87,14 @@ def other_founders_begin_without_a_vote():
 @mutant(founding.first_leader_loses_its_log)
 def store_in_memory_leaves_no_trace():
     """A lost log goes unnoticed while no store has files."""
-    with patch.object(LmdbStores, "has_begun", lambda *_: False):
+    with patch.object(LmdbStores, "has_begun", lambda *_: False), _catalog_lags():
+        yield
+
+
+@mutant(founding.first_leader_loses_its_log_and_its_stores_are_discarded)
+def discarded_store_leaves_no_trace():
+    """Three failed starts erase the evidence of a lost log."""
+    with patched(LmdbStores, "discard", lambda _: lambda stores, *ids: stores._begun.remove(*ids)), _catalog_lags():
         yield
 
 
@@ -104,6 +111,11 @@ def active_once_the_first_leader_leads():
 
     with patch("trizone.autoadmin.executor.plan_tables", leading(planner.plan_tables)):
         yield
+
+
+def _catalog_lags():
+    """The node's copy does not show yet that the table is ACTIVE, which would also keep it from leading."""
+    return patch.object(registry, "_is_being_created", lambda *_: True)
 
 
 def _recovered_replicas_lead(epoch_of):

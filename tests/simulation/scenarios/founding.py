@@ -21,7 +21,9 @@ from tests.simulation.scenarios.scenario import Mutate, make_table, started
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.catalog.changes import next_change
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.runtime.files import replace_file
 from trizone.storagenode.events import NodeEvents
+from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
 
 Story = Callable[[SnapshotCluster], Awaitable[None]]
 STORIES: Final[dict[str, Story]] = {}
@@ -150,9 +152,8 @@ async def first_leader_is_wiped(world: SnapshotCluster) -> None:
     world.node(FIRST).lose_disk()
 
 
-@story
-async def first_leader_loses_its_log(world: SnapshotCluster) -> None:
-    """It is killed while its store is in memory, and must refuse to go on."""
+async def lose_the_log(world: SnapshotCluster):
+    """The first leader is killed while its store is in memory."""
     member = world.node(FIRST)
     await create(world)
     await until(world, lambda: is_active(world))
@@ -161,6 +162,21 @@ async def first_leader_loses_its_log(world: SnapshotCluster) -> None:
     for name in member.disk.list("data/log"):
         member.disk.open(f"data/log/{name}").truncate(0)
     member.log_is_damaged = True
+    return member
+
+
+@story
+async def first_leader_loses_its_log(world: SnapshotCluster) -> None:
+    member = await lose_the_log(world)
+    member.start()
+    await until(world, lambda: member.needs_new_disk and member.down)
+
+
+@story
+async def first_leader_loses_its_log_and_its_stores_are_discarded(world: SnapshotCluster) -> None:
+    """As after three starts that failed for that reason."""
+    member = await lose_the_log(world)
+    replace_file(member.disk, "data", "starts", b"%d" % UNSTEADY_MAX)
     member.start()
     await until(world, lambda: member.needs_new_disk and member.down)
 

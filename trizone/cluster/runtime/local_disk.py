@@ -17,6 +17,14 @@ _PROCESS_ID = uuid.uuid4().hex
 _FS_IOC_GETFLAGS, _FS_IOC_SETFLAGS, _FS_NOCOW_FL = 0x80086601, 0x40086602, 0x00800000
 
 
+def kernel_boot_id() -> str:
+    """The kernel's random id of this boot; empty where a sandbox hides it."""
+    try:
+        return _BOOT_ID.read_text().strip()
+    except OSError:
+        return ""
+
+
 class LocalFile:
     """An open file descriptor. Reads and writes carry their own offset, so threads may share it."""
 
@@ -126,11 +134,8 @@ class LocalDisk:
         return status.f_bavail * status.f_frsize
 
     def boot_id(self) -> str:
-        """The kernel's random id of this boot. Where a sandbox hides it, every process counts as a new boot."""
-        try:
-            return _BOOT_ID.read_text().strip() or _PROCESS_ID
-        except OSError:
-            return _PROCESS_ID
+        """Where a sandbox hides the kernel's id, every process counts as a new boot."""
+        return kernel_boot_id() or _PROCESS_ID
 
     def mount_id(self, path: str) -> str:
         """The inode of the sysfs folder that ext4 and XFS create at each mount. Bind mounts of containers share it."""

@@ -1,0 +1,29 @@
+"""Keeps data that was never synced apart from data that is trusted after a restart of the machine."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.cluster.runtime.files import read_file, replace_file
+from trizone.cluster.runtime.local_disk import LocalDisk, kernel_boot_id
+
+FILE_NAME: Final = "ephemeral"
+
+
+class DurabilityError(Exception):
+    """A data directory cannot be used with this value of `ephemeral`. The text is a sentence for the operator."""
+
+
+def claim_folder(folder: str, first_file: str, *, ephemeral: bool) -> None:
+    """Mark a new ephemeral folder with this boot. `first_file` shows that a folder was used. Raises DurabilityError."""
+    disk, boot = LocalDisk(), kernel_boot_id().encode()
+    marked = read_file(disk, f"{folder}/{FILE_NAME}")
+    if marked is None and ephemeral:
+        if disk.exists(f"{folder}/{first_file}"):
+            raise DurabilityError(f"{folder} holds durable data: turn ephemeral off, or use an empty directory.")
+        disk.make_directory(folder)
+        replace_file(disk, folder, FILE_NAME, boot)
+    elif marked is not None and not ephemeral:
+        raise DurabilityError(f"{folder} is ephemeral and was never synced: start on an empty directory.")
+    elif marked and boot and marked != boot:
+        raise DurabilityError(f"The machine has restarted, and {folder} is ephemeral: start on an empty directory.")
