@@ -46,6 +46,11 @@ class Bucket:
         """The units in the bucket; negative in debt."""
         return min(now - self.empty_at, self._burst_seconds) * self.limit.rate
 
+    def covers(self, units: float, now: float) -> bool:
+        """Whether this node can spend `units` without debt."""
+        seconds = units * self._seconds_per_unit
+        return seconds <= now - self.empty_at and seconds <= self._burst_seconds
+
     def spend(self, units: float, now: float) -> None:
         """Take units, into debt if need be."""
         if now - self.empty_at > self._burst_seconds:

@@ -87,6 +87,14 @@ class CapacityGate:
         if keys.gap <= 0:
             keys.add(key, units)
 
+    def count_each(self, keys: Sequence[bytes], units: Sequence[float], total: float) -> None:
+        """Count several writes. Their keys are visited only if one of them is due as a sample."""
+        if self._keys.gap > total:
+            self.count(b"", total)
+        else:
+            for key, each in zip(keys, units, strict=True):
+                self.count(key, each)
+
     def refuse(self, bucket: Bucket, key: bytes, units: float) -> storage_pb2.Failure:
         """Record that one of this gate's buckets throttled a request, and return the failure."""
         bucket.refuse(units)

@@ -73,6 +73,16 @@ class PartitionMeter(WriteMeter):
                 self.writes.count(cost.key, cost.units)
         return None
 
+    def charge_if_covered(self, keys: Sequence[bytes], units: Sequence[float]) -> bool:
+        """See `WriteMeter`."""
+        gate, total, now = self.writes, sum(units), self._now()
+        if not all(bucket.covers(total, now) for bucket in gate.buckets):
+            return False
+        for bucket in gate.buckets:
+            bucket.spend(total, now)
+        gate.count_each(keys, units, total)
+        return True
+
     def charge_promised(self, cost: WriteCost) -> None:
         """See `WriteMeter`."""
         if self.throttles:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from trizone.cluster.requests.writes import ItemWrite
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import capacity, codec
@@ -74,6 +76,15 @@ class Items:
             _reply(write).collection_size = self.collections.size(key) + write.growth
         return write
 
+    def takes_any_put(self, keys: Sequence[bytes], brief: bool) -> bool:
+        """Whether puts of these items cannot fail, and their sizes say all about their cost and result."""
+        if self.local_indexes is not None or self._measures_global_indexes(brief):
+            return False
+        return not (self.marks and any(map(self.is_marked, keys)))
+
+    def _measures_global_indexes(self, brief: bool) -> bool:
+        return self._global_indexes is not None and (self.meter.throttles or not brief)
+
     def charge_promised(self, key: bytes, old: OldItem, changed: Changed) -> int:
         """Charge a change that no limit may refuse. Returns the growth of its item collection."""
         write = Write(key, capacity.write_units(old.size, changed.size), (), old, changed, changed.size, 0)
@@ -83,7 +94,7 @@ class Items:
 
     def _add_indexes(self, write: Write, changed: Changed, brief: bool) -> None:
         """Add what the change costs in the indexes, and by how much its item collection grows."""
-        if self._global_indexes is not None and (self.meter.throttles or not brief):
+        if self._global_indexes is not None and self._measures_global_indexes(brief):
             before, after = _indexed(self._global_indexes, write.key, write.old, changed)
             _reply(write).global_index_units.extend(write_units(before, after))
             if self.meter.throttles:

@@ -50,13 +50,12 @@ class Deduplication:
 
     def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
         """The calls up to the first that may have an earlier answer."""
-        if self._knows_any(calls):
-            return takewhile(lambda call: not self._knows_any([call]), calls)
+        if self.knows_any(_ids_of(calls)):
+            return takewhile(lambda call: not self.knows_any(_ids_of([call])), calls)
         return calls
 
-    def _knows_any(self, calls: Sequence[WriteCall]) -> bool:
-        ids = [call.operation_id for call in calls]
-        ids += [call.transaction.single_round_id for call in calls if type(call.transaction) is storage_pb2.Prepare]
+    def knows_any(self, ids: Sequence[int]) -> bool:
+        """Whether any of these operations may have an earlier answer."""
         return not self.in_flight.keys().isdisjoint(ids) or self.applied.knows_any(ids) or self.unwritten.knows_any(ids)
 
     def proposed(
@@ -65,6 +64,11 @@ class Deduplication:
         """Record operations in flight, so that a retry shares their reply. A command's is built only for a retry."""
         self.in_flight.update(dict.fromkeys(operation_ids, (position, done)))
         self.in_flight.pop(0, None)  # stands for no operation
+
+
+def _ids_of(calls: Sequence[WriteCall]) -> list[int]:
+    ids = [call.operation_id for call in calls]
+    return ids + [call.transaction.single_round_id for call in calls if type(call.transaction) is storage_pb2.Prepare]
 
 
 def reply_from(command: Command, operation_id: int) -> Result | storage_pb2.Failure:

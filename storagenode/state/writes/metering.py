@@ -40,6 +40,10 @@ class WriteMeter:
         """Charge all writes of a call, or none and return the failure that throttles them."""
         return None
 
+    def charge_if_covered(self, keys: Sequence[bytes], units: Sequence[float]) -> bool:
+        """Charge writes that cost nothing in indexes, if that needs no debt. Returns whether it has."""
+        return True
+
     def charge_promised(self, cost: WriteCost) -> None:
         """Charge a write that cannot be refused: an expiry, or a change from another region."""
 

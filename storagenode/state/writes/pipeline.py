@@ -65,6 +65,9 @@ class WriteRun:
     def decide(self, first: int) -> Decision:
         """The decision on the calls from index `first` on, as many as it says. Raises only for the first of them."""
         request, known, taken = self._request, self._known, self._calls
+        has_own_ids = bool(request.writes.operation_ids)
+        if has_own_ids and not first and (proposal := self._plain_puts(request.writes)) is not None:
+            return proposal
         (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
         request_id = request.request_id.split(" ")[first] if is_group else request.request_id
         if (earlier := known.earlier_answer(call, request_id)) is not None:
@@ -72,7 +75,7 @@ class WriteRun:
         if (answer := self._add(call)) is not None:
             known.unwritten.add(call.operation_id, answer, request_id)
             return answer
-        if is_group or request.writes.operation_ids:
+        if is_group or has_own_ids:
             with suppress(CorruptItem, StoreBroken):
                 for call in known.before_first_retry(calls_of(request, slice(first + 1, None))):
                     if (is_group and self._bytes >= GROUP_BYTES_MAX) or self._add(call) is not None:
@@ -82,6 +85,28 @@ class WriteRun:
         # Older followers read the entry of a lone call, and a router accepts its reply in place of a group's.
         is_lone = len(taken) == 1 and (is_group or request.WhichOneof("operation") in {"put", "update", "delete"})
         return self._encode_lone_write() if is_lone else self._encode_rows()
+
+    def _plain_puts(self, writes: storage_pb2.Writes) -> Propose | None:
+        """The one shortcut, in half the time: a whole request of unconditional puts. None if any needs attention."""
+        items, stamp, position = self._items, self._stamp, self._position
+        keys, bodies, sizes, ids = writes.keys[:], writes.items[:], writes.sizes[:], writes.operation_ids[:]
+        if not (len(set(keys)) == len(bodies) == len(ids) and all(bodies) and items.takes_any_put(keys, self._brief)):
+            return None
+        try:
+            old_sizes = [items.current(key)[0].size for key in keys]
+        except (CorruptItem, StoreBroken):
+            return None
+        if self._known.knows_any(ids) or (self._request.count and max(sum(old_sizes), sum(sizes)) > GROUP_BYTES_MAX):
+            return None
+        if not self._meter.charge_if_covered(keys, list(map(write_units, old_sizes, sizes))):
+            return None
+        rows = [
+            (key, items.put_in_flight(key, Changed(body, size, b""), 0, stamp, position), old_size)
+            for key, body, size, old_size in zip(keys, bodies, sizes, old_sizes, strict=True)
+        ]
+        reply = storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=sizes)
+        self._known.proposed(ids, command := WritesCommand(stamp, rows, reply.SerializeToString(), ids), position)
+        return Propose(encode_writes(command), reply, len(ids))
 
     def _add(self, call: WriteCall) -> Answer | None:
         """Put the call's changes in flight, or return its own answer. That is charged only if the call is the first."""

@@ -168,8 +168,7 @@ def test_a_few_samples_keep_each_keys_share_of_the_units():
     for _ in range(100):
         for _ in range(random.choice((5, 50))):
             gate.count(b"large", 30)
-            for _ in range(10):
-                gate.count(b"small", 1)
+            gate.count_each([b"small"] * 10, [1] * 10, 10)
         samples = gate.report(16).samples
         assert len(samples.keys) <= 32
         for row, weight in zip(samples.keys, samples.weights, strict=True):

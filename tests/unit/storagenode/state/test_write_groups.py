@@ -7,7 +7,8 @@ from random import Random
 
 import pytest
 
-from tests.support.samples.partition import INDEXED, Leader, item, key, leader_with_an_item, outline, put, update
+from tests.support.samples.partition import INDEXED, TABLE, Leader, item, key, leader_with_an_item, outline, put, update
+from tests.support.samples.schemas import FOLLOWED
 from tests.support.samples.transactions import add, batch, prepare, transact
 from trizone.cluster.requests.older_writes import older_message
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
@@ -19,6 +20,7 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.writes.decisions import Answer, Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import reply_from
+from trizone.storagenode.state.writes.pipeline import WriteRun
 from trizone.storagenode.storage.store import WriteBatch
 
 
@@ -250,3 +252,23 @@ def test_what_is_decided_together_ends_as_if_decided_one_by_one(seed: int) -> No
         leader.apply()
     assert grouped.partition.statistics() == single.partition.statistics()
     assert [grouped.get(name, 1) for name in "abcdefgh"] == [single.get(name, 1) for name in "abcdefgh"]
+
+
+@pytest.mark.parametrize("table", [TABLE, FOLLOWED, INDEXED])
+@pytest.mark.parametrize("seed", range(5))
+def test_the_shortcut_for_plain_puts_decides_as_the_pipeline_does(table, seed, monkeypatch):
+    def decisions():
+        random, leader, made = Random(seed), Leader(table=table), []
+        leader.decide(prepare(add("h", 1, 1), operation_id=9, attempt="x"))
+        for _ in range(30):
+            new = [item(name, 1, g={"S": "x" * random.randrange(1, 50)}) for name in random.choices("abcdefgh", k=2)]
+            request = together(
+                *[put(each, operation_id=id_) for each, id_ in zip(new, random.sample(range(10, 400), 2), strict=True)]
+            )
+            request.brief = random.random() < 0.7
+            made += leader.decide_all(request)
+        return made
+
+    with_shortcut = decisions()
+    monkeypatch.setattr(WriteRun, "_plain_puts", lambda *_: None)
+    assert decisions() == with_shortcut
