@@ -61,15 +61,17 @@ class Items:
             return _refused(key, _MISSING, transaction_conflict(), marked_at)
         old, resting_on = self.current(key)
         outcome = decide_write(operation, old, self._indexed)
-        if isinstance(outcome, Refused):
-            return _refused(key, old, outcome.error, resting_on)
-        new_size = outcome.size if isinstance(outcome, Changed) else old.size
-        write = Write(key, capacity.write_units(old.size, new_size), (), old, outcome, new_size, resting_on)
         if isinstance(outcome, Changed):
+            size = outcome.size
+            write = Write(key, capacity.write_units(old.size, size), (), old, outcome, size, resting_on)
             if outcome.attributes:
                 _reply(write).attributes = outcome.attributes
             if self._indexed is not None:
                 self._add_indexes(write, outcome, brief)
+        elif isinstance(outcome, Refused):
+            return _refused(key, old, outcome.error, resting_on)
+        else:
+            write = Write(key, capacity.write_units(old.size, 0), (), old, outcome, old.size, resting_on)
         if self.local_indexes is not None:
             if not self.collections.may_grow(key, write.growth):
                 return _refused(key, old, item_collection_too_large(), self.collections.rests_on(key))

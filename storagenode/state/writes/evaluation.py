@@ -112,12 +112,12 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
 
 def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome:
     """Any kind of write. `table` is as for `decide_update`."""
-    if isinstance(write, PlainPut):
-        return Changed(write.item, write.size, b"")
-    if isinstance(write, storage_pb2.Put):
-        return decide_put(write, old)
     if isinstance(write, storage_pb2.Update):
         return decide_update(write, old, table)
+    if isinstance(write, storage_pb2.Put):
+        return decide_put(write, old)
+    if isinstance(write, PlainPut):
+        return Changed(write.item, write.size, b"")
     return decide_delete(write, old) if isinstance(write, storage_pb2.Delete) else decide_check(write, old)
 
 

@@ -66,7 +66,8 @@ class WriteRun:
         """The decision on the calls from index `first` on, as many as it says. Raises only for the first of them."""
         request, known, taken = self._request, self._known, self._calls
         has_own_ids = bool(request.writes.operation_ids)
-        if has_own_ids and not first and (proposal := self._plain_puts(request.writes)) is not None:
+        is_plain = has_own_ids and not first and not request.writes.actions
+        if is_plain and (proposal := self._plain_puts(request.writes)) is not None:
             return proposal
         (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
         request_id = request.request_id.split(" ")[first] if is_group else request.request_id
@@ -90,7 +91,7 @@ class WriteRun:
         """The one shortcut, in half the time: a whole request of unconditional puts. None if any needs attention."""
         items, stamp, position = self._items, self._stamp, self._position
         keys, bodies, sizes, ids = writes.keys[:], writes.items[:], writes.sizes[:], writes.operation_ids[:]
-        if not (len(set(keys)) == len(bodies) == len(ids) and all(bodies) and items.takes_any_put(keys, self._brief)):
+        if not (len(set(keys)) == len(keys) and all(bodies) and items.takes_any_put(keys, self._brief)):
             return None
         try:
             old_sizes = [items.current(key)[0].size for key in keys]
