@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 GATHER_SECONDS: Final = 0.05
 SMALL_PER_PASS: Final = 3
-PASSES_MAX: Final = 30
+PASSES_MAX: Final = 10
 """Replicas with few entries take turns, but none waits for more passes than this."""
 TURN_PASSES: Final = 4
 TURN_BYTES_MAX: Final = 512 << 10

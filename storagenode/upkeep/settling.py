@@ -25,7 +25,7 @@ from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
 SWEEP_SECONDS = 0.25
 CALM_SWEEPS = 4
-"""While there are no marks, only one sweep in this many checks every partition."""
+"""While there are no marks and no new log entries, only one sweep in this many checks every partition."""
 MARK_SECONDS = 2.0
 """A leader resolves a mark after observing it for this long, or this long after its coordinator's last sign of life.
 
@@ -51,6 +51,7 @@ class Settling:
 
     def __init__(self, parts: NodeParts, requests: RequestExecutor) -> None:
         self._clock = parts.clock
+        self._flusher = parts.flusher
         self._tasks = parts.tasks
         self._replicas = parts.replicas
         self._topology = parts.topology
@@ -63,11 +64,12 @@ class Settling:
 
     async def run(self) -> None:
         """Sweep periodically, until cancelled."""
-        sweeps = 0
+        calm = flushes = 0
         while True:
             await asyncio.sleep(SWEEP_SECONDS)
-            sweeps += 1
-            if self._seen or self._ledger.walks or sweeps % CALM_SWEEPS == 0:
+            calm = calm + 1 if self._flusher.flushes == flushes else 0
+            flushes = self._flusher.flushes
+            if self._seen or self._ledger.walks or calm < CALM_SWEEPS or calm % CALM_SWEEPS == 0:
                 self.sweep()
 
     def sweep(self) -> None:

@@ -193,6 +193,7 @@ def test_a_long_outage_costs_the_window_and_neither_the_disk_nor_a_backup():
         await world.split()
         small = world.change_rows()
         await world.put("bcdefgh", size=21_000)
+        await world.until(lambda: world.change_rows() > small)
         await world.until(lambda: world.change_rows() <= small)
         world.store.available = True
         assert await world.restored(await world.moment()) == "abcdefgh"

@@ -20,11 +20,12 @@ def transact(world, token):
     return world.cluster.routers[0].request(HttpRequest(b"POST", b"/", headers, body))
 
 
-async def with_slow_prepares(world, seconds):
+async def with_slow_prepares(world, seconds, phase=0):
     """Start a transaction whose marks are set at once, while the replies take this long."""
     await world.start()
     assert (await transact(world, "creates the ledger")).status == 200
     assert await world.cluster.until(lambda: not marks_left(world.cluster), 5)
+    await asyncio.sleep(phase)  # against the nodes' sweeps
     executor = world.cluster.routers[0].router.executor
     call_all = executor.call_all
 
@@ -49,9 +50,10 @@ def test_a_slow_coordinator_commits_at_its_first_attempt(monkeypatch):
 
 
 @pytest.mark.parametrize(("dies_after", "free_within"), [(0.1, 3), (3, 5), (None, SECONDS_MAX + 5)])
-def test_the_items_of_a_coordinator_that_dies_or_hangs_become_free(dies_after, free_within):
+@pytest.mark.parametrize("phase", [0, 0.3, 0.6])
+def test_the_items_of_a_coordinator_that_dies_or_hangs_become_free(dies_after, free_within, phase):
     async def story(world):
-        answer = await with_slow_prepares(world, 25)
+        answer = await with_slow_prepares(world, 25, phase)
         answer.cancel()
         if dies_after:
             await asyncio.sleep(dies_after)

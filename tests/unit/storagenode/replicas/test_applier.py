@@ -118,7 +118,7 @@ def test_urgent_replicas_pass_a_backlog_without_starving_it() -> None:
     run_virtual(scenario())
 
 
-def test_small_queues_take_turns_for_one_and_a_half_seconds_at_most() -> None:
+def test_small_queues_take_turns_for_half_a_second_at_most() -> None:
     async def scenario() -> None:
         happened: list[str] = []
         applier, large, _ = _made(happened)
@@ -130,7 +130,7 @@ def test_small_queues_take_turns_for_one_and_a_half_seconds_at_most() -> None:
         applier.later(large)
         await asyncio.sleep(0.06)
         assert (happened.count("small"), happened.count("first")) == (3, 1)
-        await asyncio.sleep(1.45)
+        await asyncio.sleep(0.45)
         assert happened.count("small") == 100
         running.cancel()
 
