@@ -10,7 +10,7 @@ from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.cluster.runtime.random_source import RandomSource
 
 FILE_NAME = "identity.json"
-_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral")
+_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
 
 

@@ -91,7 +91,7 @@ class Replicas:
         self._timing = timing
         self._random = random
         self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
-        self._topology = Topology()
+        self._topology = parts.topology
         self._before_drop = before_drop
         self._opening = asyncio.Semaphore(OPENS_PER_TURN)
         self.young = YoungStores(context.clock, context.space)
@@ -140,7 +140,6 @@ class Replicas:
 
     def follow(self, partition: Partition, topology: Topology) -> None:
         """Open or drop this partition's replica as the catalog requires."""
-        self._topology = topology
         place = self._place(partition)
         hosted = self._hosted.get(partition.id)
         if hosted is not None:
@@ -155,12 +154,12 @@ class Replicas:
             self._context.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
-            self._context.tasks.essential(self._open(partition, place, topology))
+            self._context.tasks.essential(self._open(partition, place))
 
     def follow_again(self, partitions: Iterable[int]) -> None:
         """As `follow`, with the newest records of these partitions."""
-        for latest in filter(None, map(self._topology.partition, partitions)):
-            self.follow(latest, self._topology)
+        for latest in filter(None, map(self._topology().partition, partitions)):
+            self.follow(latest, self._topology())
 
     def _is_to_open(self, partition: Partition, place: ReplicaPlace) -> bool:
         """A child's founder is left to the parent's replica here, unless that replica will never open it."""
@@ -181,7 +180,7 @@ class Replicas:
     def _changed(self, partition_id: int) -> None:
         """An open or drop has finished. Check the catalog again for newer orders."""
         del self._changing[partition_id]
-        if (latest := self._topology.partition(partition_id)) is not None:
+        if (latest := self._topology().partition(partition_id)) is not None:
             self.follow_again((partition_id, *latest.children))
 
     async def open_child(self, child: ChildLog) -> None:
@@ -198,7 +197,7 @@ class Replicas:
             await self._flushed(store)
             summary = LogSummary(child.position, ((child.epoch, child.position),), child.position + 1)
             origin = _Origin(child.membership, child.hard_state, summary, is_new=True)
-            hosted = self._add(partition, child.replica, self._topology.partition(partition), origin, store)
+            hosted = self._add(partition, child.replica, self._topology().partition(partition), origin, store)
             self._peers.opened(hosted)
             self._events.role_changed(hosted)
         self._changed(partition)
@@ -218,7 +217,7 @@ class Replicas:
         await self._opening.acquire()
         asyncio.get_running_loop().call_soon(self._opening.release)
 
-    async def _open(self, partition: Partition, place: ReplicaPlace, topology: Topology) -> None:
+    async def _open(self, partition: Partition, place: ReplicaPlace) -> None:
         await self._take_turn()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
         membership = _founders(partition) if founds else UNKNOWN
@@ -237,6 +236,7 @@ class Replicas:
         if founds:
             log.append_membership(partition.id, 0, membership.encode())
         await self._flushed(store)  # or it could open as new after a crash, and lead or promise a second time
+        topology = self._topology()  # changes of the table alone did not reach this replica while it opened
         origin = _Origin(membership, hard_state, LogSummary(), is_new=True, log_only=place.log_only)
         opened = self._stores.begin(partition.id, place.replica) if store is None else store
         hosted = self._add(partition.id, place.replica, partition, origin, opened)
@@ -309,7 +309,7 @@ class Replicas:
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
         """If a table is deleted before auto-admin hears of a split, no order will ever name the children."""
-        record = self._topology.partition(parent.partition_id)
+        record = self._topology().partition(parent.partition_id)
         if record is None or record.state is not PartitionState.DROPPED or record.children:
             return
         split = parent.partition.split or record.split
@@ -396,7 +396,7 @@ def _is_being_created(partition: Partition, topology: Topology) -> bool:
     table = topology.table(partition.table)
     if table is not None and table.index_of:
         table = topology.table(table.index_of)
-    return table is not None and table.status != "ACTIVE"
+    return table is not None and table.status == "CREATING"
 
 
 def _founders(partition: Partition) -> Membership:

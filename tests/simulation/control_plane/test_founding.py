@@ -61,6 +61,21 @@ def test_a_first_leader_that_opens_its_replica_after_the_table_is_active_does_no
     assert lead.call_count == 2, "the other founders call it to no effect"
 
 
+def test_a_replica_that_opens_slowly_has_the_newest_description_of_its_table():
+    async def story(world):
+        slow = world.node(OTHERS[0])
+        slow.executors[0].stall()
+        await create(world)
+        await until(
+            world, lambda: slow.node.topology.tables and slow.node.topology.table_named(TABLE).status == "ACTIVE"
+        )
+        slow.executors[0].resume()
+        await until(world, lambda: world.hosted(OTHERS[0]))
+        assert [each.wanted_schema.status for each in world.hosted(OTHERS[0])] == ["ACTIVE"]
+
+    assert run_founding(1, story) == []
+
+
 def test_many_new_replicas_open_in_turns():
     async def story(world):
         await world.node(FIRST).crash()

@@ -68,11 +68,7 @@ class _WriteGroup(CallGroup[_Write]):
     def share(operation: _Write, call: Call) -> _Share | None:
         if not call.operation_id:
             return None
-        if isinstance(operation, PlainPut):
-            return (operation.key,), operation.size
-        return (operation.key,), len(operation.values) if type(
-            operation
-        ) is storage_pb2.Update else operation.ByteSize()
+        return (operation.key,), operation.size if isinstance(operation, PlainPut) else operation.ByteSize()
 
     def _fill_operation(self, sent: storage_pb2.Request, operations: list[_Write]) -> None:
         writes = sent.writes

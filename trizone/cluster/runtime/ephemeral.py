@@ -21,8 +21,11 @@ def claim_folder(folder: str, first_file: str, *, ephemeral: bool) -> None:
     if marked is None and ephemeral:
         if disk.exists(f"{folder}/{first_file}"):
             raise DurabilityError(f"{folder} holds durable data: turn ephemeral off, or use an empty directory.")
-        disk.make_directory(folder)
-        replace_file(disk, folder, FILE_NAME, boot)
+        try:
+            disk.make_directory(folder)
+            replace_file(disk, folder, FILE_NAME, boot)
+        except OSError as error:
+            raise DurabilityError(f"{folder} cannot be written ({error.strerror}).") from error
     elif marked is not None and not ephemeral:
         raise DurabilityError(f"{folder} is ephemeral and was never synced: start on an empty directory.")
     elif marked and boot and marked != boot:

@@ -40,3 +40,9 @@ def test_an_ephemeral_process_cannot_join_other_machines(listen):
     for settings in AutoAdminSettings(**shared), StorageNodeSettings(name="n", zone="z", **shared):
         with pytest.raises(SettingsError, match="loopback"):
             check_settings(settings)
+
+
+def test_a_folder_that_cannot_be_written_is_named(tmp_path):
+    (tmp_path / "file").touch()
+    with pytest.raises(DurabilityError, match="file/data cannot be written"):
+        claim_folder(str(tmp_path / "file" / "data"), "state", ephemeral=True)
