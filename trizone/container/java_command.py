@@ -16,6 +16,7 @@ from trizone.errors import CommandError
 FLAGS_WITH_VALUE = ("cors", "dbPath", "port")
 IGNORED_FLAGS = ("delayTransientStatuses", "disableTelemetry", "optimizeDbBeforeStartup")
 FLAGS = (*FLAGS_WITH_VALUE, *IGNORED_FLAGS, "help", "inMemory", "sharedDb", "version")
+_FLAG = re.compile(r"-(?!D(?![bB]).*=)")  # not a Java property, unless it looks like -DbPath
 _BY_LOWER_CASE = {flag.lower(): flag for flag in ("dbPath", "inMemory")}
 """The flags that decide whether data is kept. A misspelling of one must not be ignored."""
 CLASS_PATH_OPTIONS = ("-cp", "-classpath", "--class-path")
@@ -65,7 +66,7 @@ def read_java_command(words: Sequence[str]) -> JavaCommand:
             command.in_memory = True
         elif flag == "sharedDb":
             command.shared = True
-        elif re.match(r"-(?!D.*=)", word) and (meant := get_close_matches(name.lower(), _BY_LOWER_CASE, 1, 0.8)):
+        elif _FLAG.match(word) and (meant := get_close_matches(name.lower(), _BY_LOWER_CASE, 1, 0.8)):
             raise CommandError(f"There is no flag -{name}. Did you mean -{_BY_LOWER_CASE[meant[0]]}?")
         elif word != "java":
             command.ignored.append(word.partition("=")[0])  # a property's value may be a password

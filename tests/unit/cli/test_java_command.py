@@ -51,3 +51,9 @@ def test_our_own_commands_stay_ours(line):
 def test_outside_the_image_the_message_names_both_programs(capsys):
     assert main(["-jar", "DynamoDBLocal.jar"]) == 2
     assert "DynamoDB Local's command; elsewhere run trizone up" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("word", ["-DbPaht=/data", "-DB_PATH=/data"])
+def test_a_misspelt_data_path_is_no_java_property(word):
+    with pytest.raises(CommandError, match="Did you mean -dbPath"):
+        read_java_command([word])
