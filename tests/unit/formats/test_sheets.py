@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import sys
+import tracemalloc
 import zipfile
 from datetime import date, datetime, time, timedelta
 
@@ -152,7 +153,9 @@ def test_one_of_several_sheets_is_read():
     assert "no sheet 'Less'" in values(data, "XLSX", sheet="Less")[0][0]
 
 
-@pytest.mark.parametrize("limit", ["UNPACKED_BYTES_MAX", "PART_BYTES_MAX", "COLUMNS_MAX", "ROW_ELEMENTS_MAX"])
+@pytest.mark.parametrize(
+    "limit", ["UNPACKED_BYTES_MAX", "PART_BYTES_MAX", "COLUMNS_MAX", "ROW_ELEMENTS_MAX", "ROW_XML_BYTES_MAX"]
+)
 def test_a_workbook_beyond_a_limit_is_refused(monkeypatch, limit):
     monkeypatch.setattr(workbooks, limit, 1)
     (error,), _ = values(workbook(1), "XLSX")
@@ -222,10 +225,15 @@ def test_a_code_that_excel_has_rounded_gets_a_warning():
     assert "15 digits" in values(data, "XLSX")[1]
 
 
-def test_a_sheet_that_may_explain_the_columns_needs_a_choice():
+@pytest.mark.parametrize("top", [["Field", "Use"], ["", "Field", "Use"], ["name", "", "text"]])
+@pytest.mark.parametrize("title", [[], ["Exported", "today"]])
+def test_a_sheet_that_may_explain_the_columns_needs_a_choice(top, title):
     def notes(book):
-        sheet = book.create_sheet("Notes", 0)
-        for row in (["Field", "Use"], ["id", "the key"], ["v", "a value"]):
+        book.active.insert_rows(1)
+        for column, text in enumerate(title, 1):
+            book.active.cell(1, column, text)
+        sheet, indent = book.create_sheet("Notes", 0), [""] * (top[0] == "")
+        for row in (top, [*indent, "id", "the key", "S"], [*indent, "v", "a value"]):
             sheet.append(row)
 
     assert "both name the key; choose one of the sheets" in values(workbook(1, change=notes), "XLSX")[0][0]
@@ -245,3 +253,29 @@ def test_a_sheet_that_may_explain_the_columns_needs_a_choice():
 def test_the_advice_fits_the_cause(data, advice):
     output = str(values(data))
     assert (advice in output, "--number" in output) == (True, False)
+
+
+def test_the_only_sheet_with_the_key_is_read_below_its_title():
+    def title(book):
+        book.active.insert_rows(1)
+        book.active["A1"], book.active["B1"] = "Exported", "today"
+        book.create_sheet("Other").append(["a", "b"])
+
+    assert values(workbook(1, change=title), "XLSX")[0] == [{"N": "1"}]
+
+
+@pytest.mark.parametrize("method", [zipfile.ZIP_DEFLATED, zipfile.ZIP_BZIP2])
+def test_a_part_that_declares_too_small_a_size_is_not_unpacked(method):
+    result, size = io.BytesIO(), 12 << 20
+    with zipfile.ZipFile(io.BytesIO(workbook(1))) as saved, zipfile.ZipFile(result, "w", method) as changed:
+        for name in saved.namelist():
+            changed.writestr(name, b" " * size if name == "xl/styles.xml" else saved.read(name))
+        changed.getinfo("xl/styles.xml").file_size = 1_000
+    tracemalloc.start()
+    try:
+        (error,), _ = values(result.getvalue(), "XLSX")
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert "not a valid .xlsx" in error
+    assert peak < size / 2

@@ -12,7 +12,7 @@ import zipfile
 import zlib
 from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta
-from itertools import chain, islice, product
+from itertools import chain, islice
 from typing import IO, Any, Final, NamedTuple
 from xml.etree.ElementTree import Element, iterparse
 
@@ -40,6 +40,7 @@ PART_BYTES_MAX: Final = 16 << 20
 """Of each other part that is read whole, such as the styles."""
 COLUMNS_MAX: Final = 4_096
 ROW_ELEMENTS_MAX: Final = 200_000
+ROW_XML_BYTES_MAX: Final = 16 << 20
 ROW_LENGTH_MAX: Final = 1 << 20
 """More than an item holds. Any number of cells may repeat one long shared string."""
 EXACT_MAX: Final = 10**15
@@ -58,14 +59,35 @@ class _SheetPart(NamedTuple):
 
 
 class _Archive(zipfile.ZipFile):
-    """Opens no part above `limit`, whatever its name. zipfile reads no more than the size that a part declares."""
+    """Unpacks no part beyond `limit`, whatever its name and the size that it declares."""
 
     limit = 0
 
     def open(self, name: Any, *arguments: Any, **options: Any) -> IO[bytes]:
-        if self.getinfo(name).file_size > self.limit:
+        entry = self.getinfo(name)
+        if entry.file_size > self.limit:
             raise FileError(f"The workbook's {name[:100]} is larger than {self.limit >> 20} MB {_TOO_LARGE}")
+        if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+            raise ValueError("it is not compressed as Excel does")
         return super().open(name, *arguments, **options)
+
+    def read(self, name: Any, _password: bytes | None = None) -> bytes:  # type: ignore[override]
+        with self.open(name) as part:
+            return part.read(self.getinfo(name).file_size)  # without a size, zipfile unpacks up to 1 GB and then cuts
+
+
+class _RowSource:
+    """Counts the bytes of XML that are read for one row. The parser holds them all."""
+
+    def __init__(self, part: IO[bytes]) -> None:
+        self._part, self.held = part, 0
+
+    def read(self, size: int, /) -> bytes:
+        data = self._part.read(size)
+        self.held += len(data)
+        if self.held > ROW_XML_BYTES_MAX:
+            raise FileError(f"A row of the sheet has more than {ROW_LENGTH_MAX >> 20} MB of text")
+        return data
 
 
 def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> Rows:
@@ -78,12 +100,11 @@ def workbook_rows(file: IO[bytes], options: ReadOptions, findings: Findings) -> 
             reader = ExcelReader(file, read_only=True, data_only=True, keep_links=False)
             reader.archive, archive.limit = archive, PART_BYTES_MAX
             reader.read_manifest()
-            archive.limit = STRINGS_BYTES_MAX
-            reader.read_strings()
-            archive.limit = PART_BYTES_MAX
             reader.read_workbook()
             apply_stylesheet(reader.archive, reader.wb)
             parts_of = {sheet.name: (sheet.state, link) for sheet, link in reader.parser.find_sheets()}
+            archive.limit = STRINGS_BYTES_MAX
+            reader.read_strings()
         archive.limit = UNPACKED_BYTES_MAX  # sheets are streamed
         sheets = {
             name: _SheetPart(link.target, state == "visible")
@@ -106,27 +127,35 @@ def _chosen_sheet(
     if wanted and not names:
         raise FileError(f"The workbook has no sheet {options.sheet!r}{advice}")
     problem = doubted = ""
-    for is_choosy, name in product((True, False), names):
-        records = _Sheet(reader, findings).records(sheets[name].path)
-        start = list(islice(filter(None, records), HEADER_LINES_MAX))
-        cells = {at: record[1] for at, record in enumerate(start) if isinstance(record, tuple)}
-        found = (at for exactly in (True, False) for at in cells if has_keys(cells[at], options.keys, exactly=exactly))
-        at = next(found, -1)
-        # Below a row that is as full, the key's name may be an entry in a list of the columns.
-        if at >= 0 and is_choosy and sum(map(bool, cells.get(at - 1, ()))) >= max(2, len(cells[at])):
-            doubted = doubted or name
-        elif at >= 0:
-            if is_choosy and doubted:
-                raise FileError(f"The sheets {doubted!r} and {name!r} both name the key{advice}")
-            if advice and not wanted:
-                findings.note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
-            return chain(start[at:], records)
-        if start and not problem:
-            problem = no_header(options.keys, ", ".join(next(iter(cells.values()), []))) + advice
+    for name in names:
+        records, is_doubtful, problem_here = _from_header(_Sheet(reader, findings).records(sheets[name].path), options)
+        if records is not None and doubted:
+            raise FileError(f"The sheets {doubted!r} and {name!r} both name the key{advice}")
+        if records is not None and not is_doubtful:
+            break
         findings.notes.clear()
-    if problem:
-        raise FileError(problem)
-    return iter(())
+        doubted, problem = doubted or (name if is_doubtful else ""), problem or problem_here
+    else:
+        if problem and not doubted:
+            raise FileError(problem + advice)
+        if not doubted:
+            return iter(())
+        name = doubted
+        records, _, _ = _from_header(_Sheet(reader, findings).records(sheets[name].path), options)
+    if advice and not wanted:
+        findings.note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
+    return records or iter(())
+
+
+def _from_header(records: Iterator[Record], options: ReadOptions) -> tuple[Iterator[Record] | None, bool, str]:
+    """The records from the header on, if there is one; whether it may be none; and otherwise what is wrong."""
+    start = list(islice(filter(None, records), HEADER_LINES_MAX))
+    cells = {at: record[1] for at, record in enumerate(start) if isinstance(record, tuple)}
+    found = (at for exactly in (True, False) for at in cells if has_keys(cells[at], options.keys, exactly=exactly))
+    if (header := next(found, None)) is None:
+        return None, False, no_header(options.keys, ", ".join(next(iter(cells.values()), []))) if start else ""
+    # Below a row of several cells, the key's name may be an entry in a list of the columns.
+    return chain(start[header:], records), any(sum(map(bool, cells[at])) > 1 for at in cells if at < header), ""
 
 
 def _code_shape(number_format: str) -> list[str]:
@@ -154,7 +183,8 @@ class _Sheet:
     def records(self, path: str) -> Iterator[Record]:
         parents: list[Element] = []
         held = 0
-        with self._archive.open(path) as source:
+        with self._archive.open(path) as part:
+            source = _RowSource(part)
             for event, element in iterparse(source, ("start", "end")):
                 if event == "start":
                     if not parents and element.tag != f"{{{SHEET_MAIN_NS}}}worksheet":
@@ -170,7 +200,7 @@ class _Sheet:
                     elif element.tag.endswith("}mergeCell"):
                         self._note_merged(element.get("ref", ""))
                     parents[-1].clear()
-                    held = 0
+                    held = source.held = 0
 
     def _note_merged(self, cells: str) -> None:
         _, top, _, bottom = range_boundaries(cells)
