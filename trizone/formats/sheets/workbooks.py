@@ -71,7 +71,7 @@ class _Archive(zipfile.ZipFile):
             raise ValueError("it is not compressed as Excel does")
         return super().open(name, *arguments, **options)
 
-    def read(self, name: Any, _password: bytes | None = None) -> bytes:  # type: ignore[override]
+    def read(self, name: Any, _password: bytes | None = None) -> bytes:
         with self.open(name) as part:
             return part.read(self.getinfo(name).file_size)  # without a size, zipfile unpacks up to 1 GB and then cuts
 
@@ -82,7 +82,7 @@ class _RowSource:
     def __init__(self, part: IO[bytes]) -> None:
         self._part, self.held = part, 0
 
-    def read(self, size: int, /) -> bytes:
+    def read(self, size: int = 1 << 14, /) -> bytes:
         data = self._part.read(size)
         self.held += len(data)
         if self.held > ROW_XML_BYTES_MAX:
