@@ -313,7 +313,7 @@ class IndexRow(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., stored: _Optional[bytes] = ..., position: _Optional[int] = ...) -> None: ...
 
 class ReadStream(_message.Message):
-    __slots__ = ("label", "position", "number", "limit", "max_bytes", "since_ms", "shard", "list_shards", "expect_active")
+    __slots__ = ("label", "position", "number", "limit", "max_bytes", "since_ms", "shard", "list_shards", "expect_active", "wait_ms")
     LABEL_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -323,6 +323,7 @@ class ReadStream(_message.Message):
     SHARD_FIELD_NUMBER: _ClassVar[int]
     LIST_SHARDS_FIELD_NUMBER: _ClassVar[int]
     EXPECT_ACTIVE_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     label: str
     position: int
     number: int
@@ -332,7 +333,8 @@ class ReadStream(_message.Message):
     shard: int
     list_shards: int
     expect_active: bool
-    def __init__(self, label: _Optional[str] = ..., position: _Optional[int] = ..., number: _Optional[int] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., since_ms: _Optional[int] = ..., shard: _Optional[int] = ..., list_shards: _Optional[int] = ..., expect_active: bool = ...) -> None: ...
+    wait_ms: int
+    def __init__(self, label: _Optional[str] = ..., position: _Optional[int] = ..., number: _Optional[int] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., since_ms: _Optional[int] = ..., shard: _Optional[int] = ..., list_shards: _Optional[int] = ..., expect_active: bool = ..., wait_ms: _Optional[int] = ...) -> None: ...
 
 class Action(_message.Message):
     __slots__ = ("put", "update", "delete", "check")

@@ -1,0 +1,125 @@
+"""Lists and reads a stream's shards, for the Streams API and for triggers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from operator import attrgetter
+from typing import NamedTuple
+
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.table import Table, TableStream
+from trizone.router.context import RequestContext
+from trizone.router.replies import failure
+from trizone.router.streams.identifiers import GET_RECORDS_BYTES_MAX, RecordPosition
+from trizone.router.streams.partitions import find_partition, find_shard, lacks_stream, read_partitions
+from trizone.router.streams.shard_ids import FIRST, first_after, shard_id
+
+
+class ListedShard(NamedTuple):
+    """Its records lie above the log position `first`, and below `end` unless that is 0. None is above `applied`."""
+
+    id: str
+    parent: str
+    first: int
+    end: int
+    applied: int
+
+
+class ShardPage(NamedTuple):
+    """`next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: the wanted position has
+    expired, so the records are the oldest ones left."""
+
+    records: Sequence[storage_pb2.StreamRecord]
+    next: RecordPosition | None
+    at_head: bool = True
+    trimmed: bool = False
+
+
+EXPIRED = ShardPage((), None, trimmed=True)
+
+
+async def list_shards(
+    table: Table, stream: TableStream, limit: int, context: RequestContext, *, parent: str = "", after: str = ""
+) -> list[ListedShard]:
+    """The shards after an id, in the order of ids, up to `limit` of each partition; with `parent` its children.
+
+    Raises ApiError.
+    """
+    if table.status == "CREATING":
+        return []
+    found = await find_shard(parent, table, stream, context) if parent else None
+
+    def read(partition: Partition) -> storage_pb2.ReadStream | None:
+        if not parent:
+            start = first_after(after, stream, partition.id)
+        elif found is not None and found[0].id in (partition.id, partition.parent):
+            start = found[1]
+        else:
+            return None
+        return storage_pb2.ReadStream(label=stream.label, shard=start, list_shards=limit)
+
+    shards = (
+        ListedShard(
+            shard_id(stream, partition.id, each.shard),
+            _parent_id(each, stream, partition, reply.first),
+            each.first,
+            each.end,
+            reply.applied,
+        )
+        for partition, reply in await read_partitions(table, read, context)
+        if not lacks_stream(partition, stream, reply)
+        for each in _listed(reply)
+    )
+    return sorted((each for each in shards if each.id > after and parent in ("", each.parent)), key=attrgetter("id"))
+
+
+async def read_shard(
+    table: Table,
+    stream: TableStream,
+    shard: tuple[int, int],
+    place: RecordPosition,
+    limit: int,
+    context: RequestContext,
+    wait_ms: int = 0,
+) -> ShardPage:
+    """Up to `limit` records from `place` on. `shard` is a partition's id and its name for the shard. Raises ApiError.
+
+    The leader holds the request for `wait_ms` while its log ends before `place`.
+    """
+    partition = await find_partition(shard[0], table, stream, context)
+    if partition is None:
+        return EXPIRED
+    read = storage_pb2.ReadStream(
+        label=stream.label,
+        shard=shard[1],
+        position=place.position,
+        number=place.number,
+        limit=limit,
+        max_bytes=GET_RECORDS_BYTES_MAX,
+        wait_ms=wait_ms,
+    )
+    answer = await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))
+    if answer.HasField("failure"):
+        raise failure(answer)
+    reply = answer.stream
+    if reply.no_shard or not (reply.known or stream.disabled):
+        return EXPIRED
+    goes_on = reply.known and not 0 < reply.end <= reply.next_position
+    following = RecordPosition(reply.next_position, reply.next_number) if goes_on else None
+    return ShardPage(reply.records, following, reply.next_position > reply.applied, 0 < place.position <= reply.trimmed)
+
+
+def _listed(reply: storage_pb2.StreamReply) -> Sequence[storage_pb2.StreamShard]:
+    if reply.rolled_over:
+        return reply.shards
+    # A stream that the partition does not know has one closed shard: nothing was written to it, or nothing is left.
+    return [storage_pb2.StreamShard(first=reply.first, end=reply.end if reply.known else reply.first + 1)]
+
+
+def _parent_id(shard: storage_pb2.StreamShard, stream: TableStream, partition: Partition, first: int) -> str:
+    """`first`: where the stream begins in the partition. The parent of the shard that opens there was split."""
+    if shard.shard == FIRST:
+        return ""
+    return shard_id(stream, partition.parent if shard.first == first else partition.id, shard.parent)
