@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
-import hmac
 import http.client
 import os
 import re
@@ -27,7 +25,7 @@ from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
 from trizone.local.terminal import printable
-from trizone.router.access import sigv4
+from trizone.router.access import signing
 from trizone.router.admin.commands import PATH as COMMANDS_PATH
 from trizone.router.admin.commands import AdminCommand
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
@@ -278,18 +276,10 @@ def signed_headers(
     )
     if not key or not secret:
         return {}
-    date = sigv4.iso(time.time())
-    headers = {"host": host, "x-amz-date": date}
+    headers = {"host": host}
     if token := _variable(environment, "AWS_SESSION_TOKEN"):
         headers["x-amz-security-token"] = token
     if target:
         headers["x-amz-target"] = target
     region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
-    scope, names = f"{date[:8]}/{region}/dynamodb/aws4_request", ";".join(headers)
-    lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-    digest = hashlib.sha256(body).hexdigest().encode()
-    request = sigv4.canonical_request(method.encode(), path.encode(), b"", lines.encode(), names.encode(), digest)
-    text = f"{sigv4.ALGORITHM}\n{date}\n{scope}\n{hashlib.sha256(request).hexdigest()}"
-    signature = hmac.digest(sigv4.signing_key(secret.encode(), scope.split("/")), text.encode(), "sha256").hex()
-    authorization = f"{sigv4.ALGORITHM} Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}"
-    return {**headers, "authorization": authorization}
+    return signing.signed_headers(signing.SigningKey(key, secret, region), time.time(), method, path, headers, body)

@@ -1,0 +1,35 @@
+"""Signs outgoing requests with Signature Version 4."""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from trizone.router.access import sigv4
+
+
+class SigningKey(NamedTuple):
+    """An access key, and the region and service to sign for."""
+
+    access_key: str
+    secret: str
+    region: str
+    service: str = sigv4.SERVICE
+
+
+def signed_headers(
+    key: SigningKey, now: float, method: str, path: str, headers: Mapping[str, str], body: bytes
+) -> dict[str, str]:
+    """`headers`, whose names are in lower case and include the host, with the date and a signature of all."""
+    date = sigv4.iso(now)
+    headers = dict(sorted({**headers, "x-amz-date": date}.items()))
+    scope, names = f"{date[:8]}/{key.region}/{key.service}/aws4_request", ";".join(headers)
+    lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
+    digest, encoded = hashlib.sha256(body).hexdigest().encode(), path.replace("%", "%25").encode()
+    request = sigv4.canonical_request(method.encode(), encoded, b"", lines.encode(), names.encode(), digest)
+    text = f"{sigv4.ALGORITHM}\n{date}\n{scope}\n{hashlib.sha256(request).hexdigest()}"
+    signature = hmac.digest(sigv4.signing_key(key.secret.encode(), scope.split("/")), text.encode(), "sha256").hex()
+    credential = f"Credential={key.access_key}/{scope}, SignedHeaders={names}, Signature={signature}"
+    return {**headers, "authorization": f"{sigv4.ALGORITHM} {credential}"}

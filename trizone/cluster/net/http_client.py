@@ -1,0 +1,129 @@
+"""An HTTP/1.1 client on the event loop. A request that waits holds a connection, but no thread."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
+
+import httptools
+
+CONNECT_S: Final = 5.0
+IDLE_S: Final = 1.5
+"""An older connection is not used again. Some servers close theirs after 2 s, and the request would be lost."""
+IDLE_MAX: Final = 32
+ANSWER_BYTES_MAX: Final = 16 << 20
+READ_BYTES: Final = 1 << 18
+
+
+class HttpError(Exception):
+    """No valid answer came. `was_sent`: the server may have acted on the request. `timed_out`: it took too long."""
+
+    def __init__(self, text: str, *, was_sent: bool, timed_out: bool = False) -> None:
+        super().__init__(text)
+        self.was_sent, self.timed_out = was_sent, timed_out
+
+
+class HttpAnswer(NamedTuple):
+    """The names of `headers` are in lower case."""
+
+    status: int
+    headers: dict[str, str]
+    body: bytes
+
+
+class _Connection(NamedTuple):
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+    used: float = 0.0
+
+
+class HttpClient:
+    """Requests to the server at `url`, whose path is the `prefix`. It follows no redirect and uses no proxy."""
+
+    def __init__(self, url: str, trusted: ssl.SSLContext | None = None) -> None:
+        parts = urlsplit(url)
+        self.url, self.authority, self.prefix = url.rstrip("/"), parts.netloc, parts.path.rstrip("/")
+        self._tls = (trusted or True) if parts.scheme == "https" else None
+        self._address = parts.hostname, parts.port or (443 if self._tls else 80)
+        self._idle: list[_Connection] = []
+
+    async def request(
+        self, method: str, path: str, headers: Mapping[str, str], body: bytes, seconds: float
+    ) -> HttpAnswer:
+        """The answer within `seconds` of connecting. `path` and `headers` are printable ASCII. Raises HttpError."""
+        fields = {"host": self.authority, **headers, "content-length": str(len(body))}
+        lines = [f"{method} {path} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
+        assert all(line.isascii() and line.isprintable() for line in lines), "text must not act as a header"
+        connection, is_reusable = await self._connect(), False
+        try:
+            async with asyncio.timeout(seconds):
+                connection.writer.writelines(("\r\n".join((*lines, "", "")).encode(), body))
+                answer, is_reusable = await _Response().read(connection.reader)
+                return answer
+        except TimeoutError:
+            raise HttpError(f"{self.url} did not answer in {seconds:g} s", was_sent=True, timed_out=True) from None
+        except (OSError, httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            raise HttpError(f"{self.url} gave no valid answer: {error}", was_sent=True) from None
+        finally:
+            if is_reusable and len(self._idle) < IDLE_MAX:
+                self._idle.append(connection._replace(used=asyncio.get_running_loop().time()))
+            else:
+                connection.writer.transport.abort()
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().writer.transport.abort()
+
+    async def _connect(self) -> _Connection:
+        oldest = asyncio.get_running_loop().time() - IDLE_S
+        while self._idle:
+            connection = self._idle.pop()
+            if connection.used > oldest and not (connection.reader.at_eof() or connection.writer.is_closing()):
+                return connection
+            connection.writer.transport.abort()
+        try:
+            async with asyncio.timeout(CONNECT_S):
+                return _Connection(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
+        except (OSError, UnicodeError) as error:
+            reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
+            raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
+
+
+class _Response:
+    """The parser's callbacks."""
+
+    def __init__(self) -> None:
+        self._parser = httptools.HttpResponseParser(self)
+        self._headers: dict[str, str] = {}
+        self._body: list[bytes] = []
+        self._status, self._is_complete, self._keeps_alive = 0, False, False
+
+    async def read(self, reader: asyncio.StreamReader) -> tuple[HttpAnswer, bool]:
+        """The answer, and whether the connection can be used again. Raises OSError and the parser's errors."""
+        size = 0
+        while not self._is_complete:
+            if not (data := await reader.read(READ_BYTES)):
+                if self._status < 200 or self._headers.keys() & {"content-length", "transfer-encoding"}:
+                    raise ConnectionError("it closed the connection")
+                break
+            if (size := size + len(data)) > ANSWER_BYTES_MAX:
+                raise OSError(f"it sent more than {ANSWER_BYTES_MAX >> 20} MB")
+            self._parser.feed_data(data)
+        return HttpAnswer(self._status, self._headers, b"".join(self._body)), self._keeps_alive
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")
+
+    def on_headers_complete(self) -> None:
+        self._status = self._parser.get_status_code()
+
+    def on_body(self, body: bytes) -> None:
+        self._body.append(body)
+
+    def on_message_complete(self) -> None:
+        self._is_complete = self._status >= 200
+        self._keeps_alive = self._is_complete and self._parser.should_keep_alive()
