@@ -32,6 +32,7 @@ from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies
 from trizone.router.admin.reachability import Reachability
 from trizone.router.admin.status_page import status_routes
+from trizone.router.admin.trigger_route import trigger_route
 from trizone.router.api import Api, operations_by_name
 from trizone.router.apis.registry import APIS
 from trizone.router.catalog import RouterCatalog
@@ -49,6 +50,7 @@ from trizone.router.jobs.run import JobContext
 from trizone.router.jobs.runner import JobRunner
 from trizone.router.metrics import RequestMetrics
 from trizone.router.reads.index_wait import IndexWaitingExecutor
+from trizone.router.triggers.service import RouterTriggers
 from trizone.router.workers import WORKERS
 
 REFRESH_SECONDS = 1.0
@@ -121,12 +123,14 @@ class Router:
             settings=settings,
             storage=storage,
         )
+        self.triggers = RouterTriggers(settings, context, transport)
         commands = command_routes(
             lambda: AdminConnection(admin, self.catalog.topology, random),
             self.guard,
             has_role=bool(settings.tls_certificate),
         )
-        routes = (self.faults.route, self.hot_keys.route, *status_routes(settings, transport, self.catalog), *commands)
+        statuses = status_routes(settings, transport, self.catalog)
+        routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *statuses, *commands)
         self._gateway = Gateway(
             apis,
             context,
@@ -215,6 +219,7 @@ class Router:
             await self.catalog.ready()
             await self._fault_agent.start(self.faults.apply)
             self.jobs.start()
+            self.triggers.start()
             self._start_watches(shared=shared)
             if gate is not None:
                 with bound.pop(0) as own:  # a copy, since `sockets` closes its own if the wait is cancelled
@@ -238,6 +243,7 @@ class Router:
         for listener in self._listeners:
             listener.close()
         self._listeners = []
+        await self.triggers.close()  # first, because that ends the long polls among the requests
         await self._http.close(FINISH_SECONDS)
         await self.jobs.close()
         await self.reachability.close()

@@ -55,6 +55,10 @@ ROUTER_SETTINGS = (
     "s3_region",
     "s3_access_key_id",
     "s3_secret_access_key",
+    "lambda_endpoint",
+    "kinesis_endpoint",
+    "trigger_access_key_id",
+    "trigger_secret_access_key",
 )
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
 ADMIN_SETTINGS = (

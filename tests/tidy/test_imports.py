@@ -19,7 +19,7 @@ LIBRARIES = {"google", "msgspec", "orjson", "prometheus_client"}
 MAY_IMPORT = {
     "dynamo": {"isal", "msgspec", "orjson"},
     "replication": {"msgspec"},
-    "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "isal", "lmdb", "obstore", "uvloop"},
+    "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "httptools", "isal", "lmdb", "obstore", "uvloop"},
     "formats": {"dynamo", "cluster", "amazon", "backports", "compression", "isal", "msgspec", "openpyxl", "orjson"},
     "router": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
     "storagenode": {*BASE, *LIBRARIES, "lmdb"},
@@ -33,9 +33,9 @@ MAY_IMPORT = {
 
 # A package's folders, lowest first. Each may import only earlier ones, and the modules at the top of its package.
 LAYERS = {
-    "cluster": "wire system runtime catalog security objects archive net clients monitoring faults requests",
-    "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access apis "
-    "admin faults",
+    "cluster": "wire system runtime catalog security objects archive net clients monitoring faults requests consumer",
+    "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
+    "triggers apis admin faults",
     "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
     "trizone": "local container client launcher scenario cli console",
@@ -59,7 +59,7 @@ ONLY_IN = {
     "obstore": ("trizone/cluster/objects/s3.py",),
     "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py",),
-    "httptools": ("router/http/connection.py",),
+    "httptools": ("router/http/connection.py", "trizone/cluster/net/http_client.py"),
     "isal": (
         "trizone/cluster/archive/encoding.py",
         "trizone/dynamo/checksum.py",

@@ -73,6 +73,10 @@ class Feature(IntEnum):
     """A deleted table with streams stays in the catalog, with `deleted_name` in place of its name. Its scalable
     targets stay in a record, which an older router could neither list nor remove."""
 
+    TRIGGERS = 17
+    """Event source mappings and Kinesis destinations, the internal table of their progress, and reads of a stream that
+    wait for a record."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -316,6 +316,14 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     """Addresses of this region's replicators. Only `trizone regions status` with this router's endpoint needs them."""
     region_archives: tuple[Annotated[str, Meta(pattern=REGION_ARCHIVE)], ...] = ()
     """The archives of other regions, each as region=URL, for restores from them. A shared archive needs no entry."""
+    lambda_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The server with Lambda's Invoke API that event source mappings call. Empty: this router runs no mappings."""
+    kinesis_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The server with Kinesis's API that gets the changes of Kinesis destinations. Empty: none can be enabled."""
+    trigger_access_key_id: Annotated[str, Meta(pattern=WORD)] = ""
+    """The access key for `lambda_endpoint` and `kinesis_endpoint`. Empty: a made-up one, which emulators accept."""
+    trigger_secret_access_key: str = ""
+    """That key's secret."""
 
 
 class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -347,7 +355,7 @@ S = TypeVar("S", bound=Settings)
 def check_settings(settings: Settings) -> None:
     """Check the rules that the types cannot express. Raises SettingsError."""
     _check_ports(settings)
-    _check_s3(settings)
+    _check_services(settings)
     _check_whole_numbers(settings)
     for name in ("join_token", "regions_token"):
         if 0 < len(getattr(settings, name, "")) < JOIN_TOKEN_CHARACTERS_MIN:
@@ -399,18 +407,20 @@ def _has_host_and_port(url: str) -> bool:
         return False
 
 
-def _check_s3(settings: Settings) -> None:
+def _check_services(settings: Settings) -> None:
     if "\0" in unquote(settings.archive) or any(each < " " for each in settings.archive):
         raise SettingsError(f"archive has a control character: {settings.archive!r}.")
-    if settings.s3_endpoint and not _has_host_and_port(settings.s3_endpoint):
-        raise SettingsError(f"s3_endpoint has a wrong host or port: {settings.s3_endpoint}.")
+    for name in ("s3_endpoint", "lambda_endpoint", "kinesis_endpoint"):
+        if (url := getattr(settings, name, "")) and not _has_host_and_port(url):
+            raise SettingsError(f"{name} has a wrong host or port: {url}.")
     others = [each.partition("=")[2] for each in getattr(settings, "region_archives", ())]
     if any("\0" in unquote(url) for url in others):
         raise SettingsError("region_archives has a control character.")
     if any(url.startswith("s3:") for url in (settings.archive, *others)) and not settings.s3_endpoint:
         raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
-    if bool(settings.s3_access_key_id) != bool(settings.s3_secret_access_key):
-        raise SettingsError("s3_access_key_id and s3_secret_access_key go together, and one of them is missing.")
+    for key, secret in ((f"{each}_access_key_id", f"{each}_secret_access_key") for each in ("s3", "trigger")):
+        if bool(getattr(settings, key, "")) != bool(getattr(settings, secret, "")):
+            raise SettingsError(f"{key} and {secret} go together, and one of them is missing.")
     if settings.s3_access_key_id and settings.s3_ambient_credentials:
         raise SettingsError("Set either s3_access_key_id or s3_ambient_credentials.")
 

@@ -1,0 +1,20 @@
+"""The route by which a router hosts a consumer in another process, such as `trizone trigger run`."""
+
+from __future__ import annotations
+
+from trizone.cluster.catalog.mappings import HOST_PATH
+from trizone.dynamo.errors import ApiError
+from trizone.router.admin.routes import AdminRoute
+from trizone.router.http.messages import HttpRequest
+from trizone.router.triggers.service import RouterTriggers
+
+
+def trigger_route(triggers: RouterTriggers) -> AdminRoute:
+    """It reads streams and moves checkpoints, so like all routes under /trizone/ it is for admins."""
+
+    async def serve(request: HttpRequest) -> bytes:
+        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
+            raise ApiError("AccessDeniedException", "Web pages cannot run triggers")
+        return await triggers.serve(request.target, request.body)
+
+    return AdminRoute(HOST_PATH, serve, is_prefix=True, methods=(b"PUT",))

@@ -1,0 +1,1 @@
+"""Triggers and Kinesis destinations: the router as the host of stream consumers."""

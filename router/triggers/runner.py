@@ -1,0 +1,58 @@
+"""Keeps a consumer for each mapping that this router can deliver. All routers do, and the lease picks one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Final
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.consumer.consumer import Consumer
+from trizone.cluster.consumer.ports import Host, Sink
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.router.context import RequestContext
+
+WATCH_S: Final = 60.0
+
+
+class ConsumerRunner:
+    """Runs the mappings of one kind. `wanted` lists their ids, and `open_` gives the host and the sink for one."""
+
+    def __init__(
+        self,
+        name: str,
+        context: RequestContext,
+        wanted: Callable[[Topology], Iterable[str]],
+        open_: Callable[[str], tuple[Host, Sink]],
+    ) -> None:
+        self._name, self._context, self._wanted, self._open = name, context, wanted, open_
+        self.consumers: dict[str, Consumer] = {}
+        self._tasks = Tasks()
+
+    def start(self) -> None:
+        """Watch the catalog."""
+        self._tasks.restarting("trigger_watch", self._watch)
+
+    async def close(self) -> None:
+        """Hand the mappings over to other routers."""
+        consumers = list(self.consumers.values())
+        await self._tasks.stop()
+        await asyncio.gather(*(each.close() for each in consumers))
+
+    async def _watch(self) -> None:
+        catalog = self._context.catalog
+        while True:
+            for id_ in self._wanted(catalog.topology):
+                if id_ not in self.consumers:
+                    self.consumers[id_] = Consumer(*self._open(id_), self._context.clock, self._new_owner)
+                    self._tasks.restarting("trigger_mapping", partial(self._run, id_))
+            epoch, version = catalog.topology.at
+            await catalog.wait_for(epoch, version + 1, WATCH_S)
+
+    async def _run(self, id_: str) -> None:
+        await self.consumers[id_].run()
+        del self.consumers[id_]
+
+    def _new_owner(self) -> str:
+        return f"{self._name}/{self._context.random.bytes(6).hex()}"

@@ -1,0 +1,84 @@
+"""The triggers of one router. It imports the rest of this folder only when a setting or a request needs it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from trizone.cluster.catalog.mappings import HOST_PATH, MAPPINGS
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.net.transport import Transport
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
+from trizone.cluster.settings import RouterSettings
+from trizone.router.context import RequestContext
+
+if TYPE_CHECKING:
+    from trizone.cluster.consumer.ports import Sink
+    from trizone.router.triggers.host import MappingHost, TriggerFaults
+    from trizone.router.triggers.runner import ConsumerRunner
+
+
+class RouterTriggers:
+    """Hosts consumers: its own, which call `lambda_endpoint`, and through `serve` those of other processes."""
+
+    def __init__(
+        self,
+        settings: RouterSettings,
+        context: RequestContext,
+        transport: Transport,
+        faults: TriggerFaults | None = None,
+    ) -> None:
+        self._settings, self._requests, self._transport, self._faults = settings, context, transport, faults
+        self.runners: list[ConsumerRunner] = []
+
+    @cached_property
+    def context(self) -> RequestContext:
+        """With an executor of its own: waiting reads must not count as the load of clients, or queue behind it."""
+        settings, context = self._settings, self._requests
+        executor = Executor(
+            self._transport,
+            context.catalog,
+            context.clock,
+            settings.cluster_id,
+            request_time=REQUEST_TIME_MAX,
+            silence=settings.silent_node_seconds,
+        )
+        return replace(context, executor=executor)
+
+    def host(self, mapping_id: str) -> MappingHost:
+        """A host for the mapping."""
+        from trizone.router.triggers.host import MappingHost
+
+        return MappingHost(self.context, mapping_id, self._faults)
+
+    def start(self) -> None:
+        """Deliver to the endpoints that the settings name."""
+
+    def deliver(self, sink: Callable[[], Sink]) -> None:
+        """Run the mappings that are not local, each with a new `sink`."""
+        from trizone.router.triggers.runner import ConsumerRunner
+
+        runner = ConsumerRunner(self._settings.name, self.context, _remote_ids, lambda id_: (self.host(id_), sink()))
+        self.runners.append(runner)
+        runner.start()
+
+    async def serve(self, target: bytes, body: bytes) -> bytes:
+        """Answer a consumer in another process. Raises ApiError."""
+        from trizone.cluster.consumer.remote import answer
+
+        mapping_id, _, method = target.decode("latin-1").removeprefix(HOST_PATH).partition("/")
+        return await answer(self.host(mapping_id), method, body)
+
+    async def close(self) -> None:
+        """Hand the mappings over, and stop."""
+        await asyncio.gather(*(runner.close() for runner in self.runners))
+        if "context" in vars(self):
+            await self.context.executor.close()
+
+
+def _remote_ids(topology: Topology) -> list[str]:
+    return [id_ for id_, mapping in MAPPINGS.all(topology.records).items() if not mapping.local]

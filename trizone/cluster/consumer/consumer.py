@@ -1,0 +1,119 @@
+"""Runs one mapping: follows its changes, takes its lease, and starts a worker for each shard that is ready."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from trizone.cluster.consumer.lease import Lease
+from trizone.cluster.consumer.ports import Host, Sink
+from trizone.cluster.consumer.shard_worker import ShardWorker
+from trizone.cluster.consumer.term import Term
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.triggers.mappings import EventSourceMapping
+
+LIST_S: Final = 60.0
+"""Shards are listed when one has ended, and this often besides."""
+LIST_SOON_S: Final = 0.25
+LIST_PAUSE_S: Final = 0.02
+FINISH_S: Final = 2.0
+"""How long a consumer that stops waits for calls under way. The next owner repeats the others."""
+RELEASE_S: Final = 1.0
+RETRY_S: Final = 0.5
+
+_log = logging.getLogger(__name__)
+
+
+class Consumer:
+    """Any number may run for one mapping; one at a time delivers. `new_owner` returns a name that was never used."""
+
+    def __init__(self, host: Host, sink: Sink, clock: Clock, new_owner: Callable[[], str]) -> None:
+        self._host, self._sink, self._clock, self._new_owner = host, sink, clock, new_owner
+        self.term: Term | None = None
+        """Set while this consumer owns the mapping."""
+        self._tasks = Tasks()
+
+    async def run(self) -> None:
+        """Returns when the mapping is deleted. After a cancellation, `close` hands the mapping over."""
+        mapping = None
+        try:
+            while (changed := await self._changed(mapping)) is not None:
+                if changed != mapping:
+                    await self.close()
+                    mapping, self._tasks = changed, Tasks()
+                    if mapping.enabled:
+                        self._tasks.restarting("trigger", partial(self._own_again_and_again, mapping))
+            await self.close()
+        except Exception:
+            await self.close()
+            raise
+
+    async def close(self) -> None:
+        """Let the calls under way finish, save the checkpoint, and release the lease."""
+        if (term := self.term) is not None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(FINISH_S):
+                    await term.end_calls()
+        term = self.term
+        await self._tasks.stop()
+        if term is not None:
+            with contextlib.suppress(TimeoutError, ApiError):
+                async with asyncio.timeout(RELEASE_S):
+                    await term.lease.release(term.progress())
+
+    async def _changed(self, known: EventSourceMapping | None) -> EventSourceMapping | None:
+        while True:
+            try:
+                return await self._host.mapping(known)
+            except ApiError as error:
+                _log.debug("a mapping cannot be read: %s", error)
+                await asyncio.sleep(RETRY_S)
+
+    async def _own_again_and_again(self, mapping: EventSourceMapping) -> None:
+        while True:
+            lease, workers = Lease(self._host, self._clock, self._new_owner()), Tasks()
+            self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, await lease.acquire())
+            try:
+                workers.restarting("trigger_shards", _Lineage(term, workers).follow)
+                await lease.keep(term.progress)
+                _log.info("another process has taken over the mapping %s", mapping.uuid)
+            finally:
+                self.term = None
+                await workers.stop()
+
+
+class _Lineage:
+    """Keeps a worker on each shard that is ready."""
+
+    def __init__(self, term: Term, tasks: Tasks) -> None:
+        self._term, self._tasks = term, tasks
+        self._running: set[str] = set()
+        self._one_ended = asyncio.Event()
+
+    async def follow(self) -> None:
+        term, cursor = self._term, self._term.cursor
+        while True:
+            self._one_ended.clear()
+            listing = await term.patiently(term.host.shards)
+            cursor.update(listing.shards)
+            for shard in cursor.ready():
+                if shard not in self._running:
+                    self._running.add(shard)
+                    self._tasks.restarting("trigger_shard", partial(self._work, shard))
+            await asyncio.sleep(LIST_PAUSE_S)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(
+                    LIST_SOON_S if cursor.lacks_children and not listing.is_disabled else LIST_S
+                ):
+                    await self._one_ended.wait()
+
+    async def _work(self, shard: str) -> None:
+        await ShardWorker(self._term, shard).run()
+        self._running.discard(shard)
+        self._one_ended.set()

@@ -1,0 +1,202 @@
+"""Reads one shard, delivers its records in rounds, and moves its checkpoint.
+
+A round has a batch for each lane. The checkpoint is the first record that is not over, so a takeover repeats at most
+one round, or one tumbling window.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from itertools import chain, islice, takewhile
+from math import inf
+from typing import Final
+
+import orjson
+from msgspec.structs import replace
+
+from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults
+from trizone.cluster.consumer.term import Term
+from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Batch, Outcome, Record, Returned, batches, lanes
+from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
+from trizone.dynamo.triggers.delivery import Delivery
+from trizone.dynamo.triggers.failures import TRIMMED, Failure
+from trizone.dynamo.triggers.progress import CALL_FAILED, OK
+from trizone.dynamo.triggers.windows import STATE_BYTES_MAX, TumblingWindow
+
+READ_LIMIT: Final = 1_000
+FILL_S: Final = 1.0
+"""How long after its batching window a batch may still be filled from records that are already there."""
+LATE_RECORDS_MS: Final = 1_000
+"""A tumbling window closes so long after its end, because a record's time is older than its commit."""
+
+_TRIMMED: Final = "Records may have expired before they were delivered; see the setting stream_retention"
+
+
+class ShardWorker:
+    """Works from the shard's checkpoint in `term`."""
+
+    def __init__(self, term: Term, shard: str) -> None:
+        self._term, self._mapping, self._shard = term, term.mapping, shard
+        self._next = term.cursor.positions.get(shard, OLDEST)
+        self._pending: list[Record] = []
+        self._held_bytes = 0
+        self._round: dict[Delivery, Record] = {}
+        """The first record of each lane that is neither handled nor stored as a failure."""
+        self._window: TumblingWindow | None = None
+        self._head_ms = 0
+        """When the shard was last seen to have no newer records; 0 if it may have some."""
+        self._is_faulty = False
+
+    async def run(self) -> None:
+        """Returns once the shard is closed and finished."""
+        try:
+            while self._pending or self._window or self._next != FINISHED:
+                await self._gather()
+                if records := self._take():
+                    await self._deliver(lanes(records, self._mapping.parallelization))
+                elif self._window is not None:
+                    await self._deliver([[]])
+                self._hold(-sum(len(record.json) for record in records))
+            self._advance()
+            await self._term.lease.saved()
+        finally:
+            self._hold(-self._held_bytes)
+            self._term.waiting_since_ms.pop(self._shard, None)
+
+    # --- reading ---
+
+    async def _gather(self) -> None:
+        """Read until a round is due, or the tumbling window is over."""
+        term, due = self._term, inf
+        while self._next != FINISHED and not self._is_full():
+            now = term.clock.boottime()
+            if self._pending:
+                due = min(due, now + self._mapping.batching_window_s)
+                if not term.has_room or now >= due + (0 if self._head_ms else FILL_S):
+                    return
+            seconds = min(WAIT_S, due - now)
+            if self._window is not None:
+                if self._head_ms >= (closes_ms := self._window.end_ms + LATE_RECORDS_MS):
+                    return
+                seconds = min(seconds, max(0, closes_ms - term.now_ms()) / 1000)
+            if not self._head_ms:
+                await self._read()
+            elif await term.patiently(partial(term.host.wait, self._shard, self._next, seconds)):
+                self._head_ms = 0
+            else:
+                self._head_ms = term.now_ms()
+
+    def _is_full(self) -> bool:
+        if (window := self._window) and (
+            window.is_too_large or (self._pending and not window.takes(self._pending[-1]))
+        ):
+            return True
+        count = self._mapping.parallelization
+        return len(self._pending) >= count * self._mapping.batch_size or self._held_bytes >= count * BATCH_BYTES_MAX
+
+    async def _read(self) -> None:
+        term = self._term
+        if not self._pending:
+            await term.room()
+        began_ms = term.now_ms()
+        page = await term.patiently(partial(term.read, self._shard, self._next, READ_LIMIT))
+        if page is None:
+            return
+        records = page.records
+        if term.matches is not None:
+            records = [record for record in records if term.matches(orjson.loads(memoryview(record.json)))]
+        self._hold(sum(len(record.json) for record in records))
+        if page.trimmed:
+            trimmed = Failure.of(TRIMMED, self._shard, (), term.now_ms(), error=_TRIMMED)
+            await self._store(replace(trimmed, first_sequence=self._next))
+        self._pending += records
+        self._next, self._head_ms, self._is_faulty = page.next, began_ms if page.at_head else 0, page.faulty
+        self._advance()
+        if page.trimmed or (page.records and not self._pending):
+            await term.lease.saved()
+
+    def _hold(self, size: int) -> None:
+        self._held_bytes += size
+        self._term.hold(size)
+
+    def _take(self) -> list[Record]:
+        """The records of the next round. None if the tumbling window must close first."""
+        mapping, records, bytes_max = self._mapping, iter(self._pending), BATCH_BYTES_MAX
+        if mapping.tumbling_window_s and self._pending:
+            self._window = self._window or TumblingWindow(mapping, self._shard, self._pending[0])
+            records, bytes_max = takewhile(self._window.takes, records), bytes_max - STATE_BYTES_MAX
+        taken = list(chain(*islice(batches(records, mapping.batch_size, bytes_max), mapping.parallelization)))
+        del self._pending[: len(taken)]
+        return taken
+
+    # --- delivering ---
+
+    async def _deliver(self, by_lane: list[list[Record]]) -> None:
+        deliveries = [Delivery(self._mapping, self._shard, records) for records in by_lane]
+        self._round = {each: each.records[0] for each in deliveries if each.records}
+        if len(deliveries) == 1:
+            await self._run_lane(deliveries[0])
+            return
+        async with asyncio.TaskGroup() as group:
+            for each in deliveries:
+                group.create_task(self._run_lane(each))
+
+    async def _run_lane(self, delivery: Delivery) -> None:
+        term, is_final = self._term, not delivery.records
+        try:
+            while not delivery.is_over:
+                if (failure := delivery.expire(term.now_ms())) is None:
+                    failure = await self._attempt(delivery)
+                if failure is not None:
+                    await self._store(failure)
+                self._round.pop(delivery, None)
+                if delivery.records:
+                    self._round[delivery] = delivery.records[0]
+                elif is_final and delivery.is_over:
+                    self._window = None
+                self._advance()
+                await term.lease.saved()
+                if delivery.pause_s:
+                    await asyncio.sleep(delivery.pause_s)
+        finally:
+            term.report(delivery, "")
+
+    async def _attempt(self, delivery: Delivery) -> Failure | None:
+        term, before = self._term, delivery.handled
+        outcome = await self._call(delivery)
+        if self._window is not None and delivery.records:
+            outcome = self._window.after(outcome)
+        failure = delivery.after(outcome, term.now_ms())
+        term.handled += delivery.handled - before
+        term.failed_calls += bool(delivery.error)
+        term.last_result = CALL_FAILED if delivery.error else OK
+        term.report(delivery, delivery.error)
+        return failure
+
+    async def _call(self, delivery: Delivery) -> Outcome:
+        term, window = self._term, self._window
+        members = {} if window is None else window.members(is_final=not delivery.records)
+        batch = Batch(self._mapping, self._shard, delivery.records, members)
+        faults = await term.patiently(term.host.injected) if self._is_faulty else InjectedFaults()
+        if faults.delay_s:
+            await asyncio.sleep(faults.delay_s)
+        outcome = await term.call(batch)
+        return await term.call(batch) if faults.twice and isinstance(outcome, Returned) else outcome
+
+    async def _store(self, failure: Failure) -> None:
+        """Before the checkpoint may pass its records."""
+        await self._term.patiently(partial(self._term.host.add_failure, failure))
+        self._term.dropped += failure.size
+        self._term.note_error(failure.error or "Records were older than the mapping's maximum age")
+
+    def _advance(self) -> None:
+        """Move the checkpoint to the first record that is not over."""
+        term, waiting = self._term, [*self._round.values(), *self._pending[:1]]
+        if waiting:
+            term.waiting_since_ms[self._shard] = min(record.time_ms for record in waiting)
+        else:
+            term.waiting_since_ms.pop(self._shard, None)
+        if self._window is not None:
+            waiting.append(self._window.first)
+        term.cursor.positions[self._shard] = min((record.sequence for record in waiting), default=self._next)

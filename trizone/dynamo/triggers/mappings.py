@@ -1,0 +1,42 @@
+"""An event source mapping: which stream goes to which function, and how."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+
+UNLIMITED: Final = -1
+
+
+class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
+    """As the catalog keeps it. The options and their defaults are those of Lambda's CreateEventSourceMapping."""
+
+    uuid: str
+    stream_arn: str
+    function_arn: str
+    starting_position: Literal["TRIM_HORIZON", "LATEST"] = "LATEST"
+    modified: float = 0.0  # seconds since the epoch
+    enabled: bool = True
+    local: bool = False
+    """Routers leave it to `trizone trigger run` or to a test, which have the function's code."""
+    batch_size: int = 100
+    batching_window_s: int = 0
+    parallelization: int = 1
+    retries_max: int = UNLIMITED
+    record_age_max_s: int = UNLIMITED
+    bisect: bool = False
+    reports_item_failures: bool = False
+    tumbling_window_s: int = 0
+    filters: tuple[str, ...] = ()
+    """Patterns, of which one must match."""
+
+    @property
+    def function_name(self) -> str:
+        """With its version or alias, if it has one."""
+        return self.function_arn.rpartition(":function:")[2]
+
+    @property
+    def table_name(self) -> str:
+        """The table that has or had the stream."""
+        return self.stream_arn.split("/")[1]

@@ -1,0 +1,32 @@
+"""A mapping's lease, checkpoint and status. They are one stored value, so a checkpoint is saved only by the owner."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+NO_RECORDS: Final = "No records processed"
+OK: Final = "OK"
+CALL_FAILED: Final = "PROBLEM: Function call failed"
+READ_FAILED: Final = "PROBLEM: The stream cannot be read"
+
+
+class Progress(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`version` rises with each save, and the `owner` saves every few seconds. An empty one has released the lease.
+
+    `positions` are those of a `ShardCursor`. `result` is Lambda's LastProcessingResult: a problem that lasts in any
+    shard, or else that of the `last_call`. `error` is the last one, at the time `error_ms`, even if calls have
+    succeeded since. `handled` and `dropped` count records.
+    """
+
+    version: int = 0
+    owner: str = ""
+    saved_ms: int = 0
+    positions: dict[str, str] = {}
+    result: str = NO_RECORDS
+    last_call: str = NO_RECORDS
+    error: str = ""
+    error_ms: int = 0
+    handled: int = 0
+    dropped: int = 0
