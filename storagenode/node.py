@@ -63,6 +63,7 @@ from trizone.storagenode.reports import Reports, ordered_drops
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
+from trizone.storagenode.serving.stream_waits import StreamWaits
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
@@ -115,6 +116,7 @@ class StorageNode:
         self._stopping = asyncio.Event()
         self.stale_reads = StaleReads()
         self.load = ServingLoad(seams.clock)
+        self.stream_waits = StreamWaits(seams.clock)
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
         self._metrics_address = ""
 
@@ -351,7 +353,7 @@ class StorageNode:
         pressure = Pressure(parts, self.report_soon)
         short_nodes = self.peers.short_nodes
         archive = ArchiveFeeds(self.feeds.loop, clock, settings, space, short_nodes, lambda: self.requests)
-        reads = ReadHandler(self.load, self.feeds.regions, self.feeds.indexes, archive)
+        reads = ReadHandler(self.load, self.feeds.regions, self.feeds.indexes, archive, self.stream_waits)
         writes = WriteHandler(clock, tasks, parts.reader, pressure, replicas.get, lambda: self.log.pending_bytes)
         dispatcher = Dispatcher(replicas.get, self.splits.participants.expects, reads, writes, space, clock, self.load)
         self._endpoints: Endpoints = Endpoints(

@@ -68,13 +68,13 @@ class RouterConnection:
         self._full: list[bytes] = []  # messages that wait for the stream
         self._parts: list[bytes] = []  # of the next one
         self._size = 0
-        self._closed = False
+        self.is_closed = False
         self._timer: asyncio.TimerHandle | None = None
         self._sender = Sender(stream, self._messages, self.close)
 
     def reply(self, responder: Responder, result: int, *content: bytes) -> None:
         """Send a reply with the next batch: field `result` of it is the serialized message `content`."""
-        if self._closed:
+        if self.is_closed:
             return
         self.owed -= responder.count or 1
         head = _ID_TAG + varint(responder.id)
@@ -99,7 +99,7 @@ class RouterConnection:
         """Hand every batch and its size in bytes to `handle` until the stream ends."""
         worked = 0.0
         try:
-            while (message := await self._stream.receive()) is not None and not self._closed:
+            while (message := await self._stream.receive()) is not None and not self.is_closed:
                 began = self.received_at = self._clock.boottime()
                 batch = storage_pb2.RequestBatch.FromString(message)
                 handle(batch, len(message), self)
@@ -118,7 +118,7 @@ class RouterConnection:
 
     def close(self) -> None:
         """End the stream, and drop its requests and replies."""
-        self._closed = True
+        self.is_closed = True
         self._full, self._parts = [], []
         self._sender.close()
         self._stream.close()
@@ -126,7 +126,7 @@ class RouterConnection:
 
     def _show_life(self) -> None:
         self._timer = None
-        if self.owed and not self._closed:
+        if self.owed and not self.is_closed:
             self._timer = asyncio.get_running_loop().call_later(WORKING_SECONDS, self._show_life)
             if not self._parts and not self._is_stuck():
                 self._parts.append(_WORKING)

@@ -64,6 +64,8 @@ class HostedReplica:
         """A counter that rises with every event on the replica."""
         self.payloads: list[bytes] = []
         self.answers = PendingAnswers()
+        self.watchers: dict[object, Callable[[], object]] = {}
+        """Each is called once, when the applied state or the role next changes. They make a leader apply at once."""
         self._was_leader = False
         self._commit_told = 0
         self.damage = NO_DAMAGE
@@ -121,6 +123,7 @@ class HostedReplica:
             self.keys = birth.keys
         self.partition.items.meter = self.meter
         self.events.changed(self)
+        self._tell_watchers()
         if self.partition.split is not None:
             self.events.sealed(self)
 
@@ -258,7 +261,8 @@ class HostedReplica:
             self.applying.flush()  # a long apply would block reads, so finish it before replying
         else:
             self.answers.leave_up_to(entries[-1].position)
-            soon = self.replica.role == "leader" and (self.partition.readers.are_urgent or not self.serving)
+            is_awaited = self.partition.readers.are_urgent or bool(self.watchers)
+            soon = self.replica.role == "leader" and (is_awaited or not self.serving)
             soon |= self._context.stale_reads.active  # an injected lag counts from the apply
             if self.partition.observers and not soon:  # its children are prepared
                 soon = any(is_seal(entry.payload) for entry in entries)
@@ -284,6 +288,13 @@ class HostedReplica:
         self._propose_schema()
         if self.feeds_readers:
             self.events.changed(self)
+        if self.watchers:
+            self._tell_watchers()
+
+    def _tell_watchers(self) -> None:
+        watchers, self.watchers = self.watchers, {}
+        for watcher in watchers.values():
+            watcher()
 
     def _role_changed(self) -> None:
         leads = self.replica.role == "leader"
@@ -300,6 +311,7 @@ class HostedReplica:
         self.payloads.clear()
         self.partition.abandon()
         self.answers.refuse_all(self.refusal(Refusal.NOT_LEADER))
+        self._tell_watchers()
 
     @property
     def serving(self) -> bool:

@@ -8,7 +8,7 @@ from itertools import chain
 from math import inf
 
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
-from trizone.cluster.requests.kinds import kind_of
+from trizone.cluster.requests.kinds import BY_TYPE, kind_of
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -29,6 +29,7 @@ REQUEST_BYTES = 1 << 10
 HELD_MAX, HELD_BYTES_MAX = 4_000, 8 << 10
 """How many requests wait for a partition's seal, and the size of each. Routers send the others again."""
 
+_READ_STREAM = BY_TYPE[storage_pb2.ReadStream]
 _WRONG_CLUSTER = common_pb2.Refusal(reason=common_pb2.Refusal.WRONG_CLUSTER)
 _NOT_READY = common_pb2.Refusal(reason=common_pb2.Refusal.NOT_READY)
 _NO_SUCH_PARTITION = common_pb2.Refusal(reason=common_pb2.Refusal.NO_SUCH_PARTITION)
@@ -61,11 +62,13 @@ class Dispatcher:
         find, now, queues, has_room = self._find, self._clock.boottime, connection.backlog.queues, self._writes.has_room
         end = connection.received_at + self._load.turn_seconds
         gathered: dict[HostedReplica, None] = {}
-        requests, calls = _requests(batch), 0
+        requests, calls, waits = _requests(batch), 0, 0
         for request in requests:
             responder = Responder(connection, request)
             calls += responder.count or 1
             hosted, kind = find(request.partition), kind_of(request)
+            if kind is _READ_STREAM and request.read_stream.wait_ms:
+                waits += 1
             if hosted is None:
                 self._refuse_missing(responder)
             elif (
@@ -81,7 +84,7 @@ class Dispatcher:
         for hosted in gathered:
             hosted.propose_gathered()
         connection.owed += calls
-        self._load.requests += calls
+        self._load.requests += calls - waits
         if batch.cancelled:
             connection.backlog.cancel(batch.cancelled)
 

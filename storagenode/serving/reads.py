@@ -17,6 +17,7 @@ from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.backlog import Waiting
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, refuse_again
+from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.storage.store import StoreBroken
@@ -28,7 +29,10 @@ REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "dig
 class ReadHandler:
     """The read path of all replicas of a node. A read that needs more than one slice goes on in the backlog."""
 
-    def __init__(self, load: ServingLoad, regions: Regions, propagation: Propagation, archive: ArchiveFeeds) -> None:
+    def __init__(
+        self, load: ServingLoad, regions: Regions, propagation: Propagation, archive: ArchiveFeeds, waits: StreamWaits
+    ) -> None:
+        self._waits = waits
         self._load = load
         self._regions = regions
         self._propagation = propagation
@@ -129,7 +133,10 @@ class ReadHandler:
                 reply = streams.begin(hosted.store, wanted, schema, ranges)
             if not streams.read_slice(hosted.store, wanted, schema, ranges, reply):
                 return False
-            responder.stream(reply)
+            if wanted.wait_ms and not (wanted.limit or wanted.list_shards) and finds_nothing(wanted, reply):
+                self._waits.add(hosted, responder)
+            else:
+                responder.stream(reply)
             return True
 
         if not read_slice():
