@@ -345,6 +345,8 @@ class RouterMember(Member):
         super().__init__(cluster, name)
         self.router: Router | None = None
         self.ready = False
+        self.on_start: Callable[[Router], None] = lambda _: None
+        """Called in each life, as part of the process."""
         self._awaited: dict[asyncio.Future[HttpResponse], None] = {}
         self._settings = RouterSettings(
             cluster_id=CLUSTER_ID,
@@ -364,6 +366,7 @@ class RouterMember(Member):
         router.catalog.start()
         await router.catalog.ready()
         router.jobs.start()
+        self.on_start(router)
         self.ready = True
 
     def _dying(self) -> None:

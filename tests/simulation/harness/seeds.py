@@ -24,6 +24,9 @@ REGIONS_FAILED: Final = (6, 37)
 SPLITS_FAILED: Final = ()
 """The same for `--scenario splits`."""
 
+TRIGGERS_FAILED: Final = ()
+"""The same for `--scenario triggers`."""
+
 _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
 _ROOT: Final = Path(__file__).resolve().parents[3]

@@ -16,7 +16,7 @@ from tests.simulation.scenarios.splits import SECONDS, SPLIT_PAUSE, run_splits
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
-from trizone.router.apis.streams import describe_stream
+from trizone.router.streams import shards
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.serving import refusals
 from trizone.storagenode.serving.writes import WriteHandler
@@ -191,10 +191,10 @@ def index_row_applied_twice():
 def child_shard_read_before_its_parents_end():
     """A child's shard names a parent in its own partition, which readers treat as expired."""
 
-    def within_partition(described):
-        return lambda shard, stream, partition, _first: described(shard, stream, partition, -1)
+    def within_partition(parent_id):
+        return lambda shard, stream, partition, _first: parent_id(shard, stream, partition, -1)
 
-    with patched(describe_stream, "_described", within_partition):
+    with patched(shards, "_parent_id", within_partition):
         yield
 
 
