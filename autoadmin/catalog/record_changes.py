@@ -9,6 +9,7 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_chang
 from trizone.cluster.archive.records import BACKUPS, DELETED_BACKUPS, OWN, ROOTS
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.jobs import JOBS, Job
+from trizone.cluster.catalog.mappings import MAPPINGS, check_room
 from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value, find_record
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
@@ -44,6 +45,8 @@ def with_swapped_record(
         job = JOBS.value(record)
         if known is None:
             _check_job_count(catalog, job)
+    if record.body and record.key.startswith(MAPPINGS.key("")):
+        check_room(catalog.topology.records, MAPPINGS.value(record))
     return _with_bodies(catalog, {record.key: record.body}, base)
 
 

@@ -29,7 +29,7 @@ _STREAM_ACTIONS = frozenset(
 
 
 class UnknownTable(Exception):  # noqa: N818 - a question, not a fault
-    """The request names a table that this catalog lacks. A newer catalog may have it, with a resource policy."""
+    """The request names a table or record that this catalog lacks. A newer one may have it, with a resource policy."""
 
 
 class ConditionContext(NamedTuple):
@@ -69,7 +69,7 @@ def check_access(
     """
     if account.admin:
         return
-    asked = list(operation.permissions(body, Arns(region, account.account_id)))
+    asked = list(operation.permissions(body, Arns(region, account.account_id, topology.records)))
     for ask in asked:
         _check(account, ask, topology, circumstances, region, final)
     _keep_if_sure(account, operation, body, asked)
@@ -106,7 +106,7 @@ def _check(
         label = stream_label(ask.resource)
         if label != "*" or final:  # a listing would include the streams of a new table that is still unknown here
             table = stream_owner(topology, ask.table, label) or table
-    if table is None and ask.table and ask.exists and not final:
+    if ((table is None and ask.table and ask.exists) or not ask.is_known) and not final:
         if any(each.deny and not each.conditions for each in own):
             raise denied(account.arn, ask, "with an explicit deny in an identity-based policy")
         raise UnknownTable

@@ -11,6 +11,7 @@ from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Any, NamedTuple
 
+from trizone.cluster.catalog.records import Records
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema, Table
@@ -36,7 +37,8 @@ FULL_TABLE_SCAN = "dynamodb:fulltablescan"
 
 class AccessRequest(NamedTuple):
     """An `action` such as "dynamodb:GetItem" on the ARN `resource`. `table` names the resource's table, or is "".
-    `exists` is False if the request creates that table.
+    `exists` is False if the request creates that table. `is_known` is False if the resource is a catalog record that
+    this router lacks.
     """
 
     action: str
@@ -44,13 +46,17 @@ class AccessRequest(NamedTuple):
     table: str = ""
     details: Details = lambda _table, _wanted: {}
     exists: bool = True
+    is_known: bool = True
 
 
 class Arns:
-    """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy."""
+    """Builds one region's ARNs from their parts, so that no alternative spelling bypasses a policy.
 
-    def __init__(self, region: str, account_id: str) -> None:
-        self.region, self.account_id = region, account_id
+    The catalog's `records` have the ARNs that a request names only indirectly, such as a mapping's stream.
+    """
+
+    def __init__(self, region: str, account_id: str, records: Records | None = None) -> None:
+        self.region, self.account_id, self.records = region, account_id, records or {}
         self._prefix = f"arn:aws:dynamodb:{region}:{account_id}:table/"
 
     def table(self, name: str) -> str:

@@ -22,13 +22,18 @@ class SigningKey(NamedTuple):
 def signed_headers(
     key: SigningKey, now: float, method: str, path: str, headers: Mapping[str, str], body: bytes
 ) -> dict[str, str]:
-    """`headers`, whose names are in lower case and include the host, with the date and a signature of all."""
+    """`headers`, whose names are in lower case and include the host, with the date and a signature of all.
+
+    `path` is percent-encoded, and may have a query.
+    """
+    path, _, query = path.partition("?")
     date = sigv4.iso(now)
     headers = dict(sorted({**headers, "x-amz-date": date}.items()))
     scope, names = f"{date[:8]}/{key.region}/{key.service}/aws4_request", ";".join(headers)
     lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
     digest, encoded = hashlib.sha256(body).hexdigest().encode(), path.replace("%", "%25").encode()
-    request = sigv4.canonical_request(method.encode(), encoded, b"", lines.encode(), names.encode(), digest)
+    ordered = sigv4.canonical_query(query.encode())
+    request = sigv4.canonical_request(method.encode(), encoded, ordered, lines.encode(), names.encode(), digest)
     text = f"{sigv4.ALGORITHM}\n{date}\n{scope}\n{hashlib.sha256(request).hexdigest()}"
     signature = hmac.digest(sigv4.signing_key(key.secret.encode(), scope.split("/")), text.encode(), "sha256").hex()
     credential = f"Credential={key.access_key}/{scope}, SignedHeaders={names}, Signature={signature}"

@@ -23,6 +23,7 @@ CONDITION_KEYS = {
         *("dynamodb:ReturnConsumedCapacity", "dynamodb:EnclosingOperation", "dynamodb:FullTableScan"),
         *("aws:username", "aws:userid", "aws:PrincipalArn", "aws:PrincipalAccount", "aws:PrincipalType"),
         *("aws:SourceIp", "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "aws:RequestedRegion"),
+        "lambda:FunctionArn",
     )
 }
 _S3_ACTIONS = ("s3:GetObject", "s3:PutObject")
@@ -95,7 +96,9 @@ def _meant(name: str, known: dict[str, str]) -> str:
 @cache
 def _judged_as() -> dict[str, tuple[str, ...]]:
     """Operations that are not actions themselves."""
-    return {name.lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions}
+    return {
+        (api.prefix + name).lower(): spec.actions for api in APIS for name, spec in api.specs.items() if spec.actions
+    }
 
 
 @cache

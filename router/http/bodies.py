@@ -17,8 +17,11 @@ from trizone.router.http.messages import HttpRequest, HttpResponse
 REASONS = {
     200: b"OK",
     201: b"Created",
+    202: b"Accepted",
+    204: b"No Content",
     400: b"Bad Request",
     404: b"Not Found",
+    409: b"Conflict",
     413: b"Request Entity Too Large",
     500: b"Internal Server Error",
     503: b"Service Unavailable",

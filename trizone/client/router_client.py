@@ -26,6 +26,7 @@ from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
 from trizone.local.terminal import printable
 from trizone.router.access import signing
+from trizone.router.access.sigv4 import SERVICE
 from trizone.router.admin.commands import PATH as COMMANDS_PATH
 from trizone.router.admin.commands import AdminCommand
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
@@ -77,14 +78,23 @@ class RouterClient:
             "x-amz-target": f"DynamoDB{'Streams' if operation in STREAM_OPERATIONS else ''}_20120810.{operation}",
             "amz-sdk-invocation-id": str(uuid.uuid4()),
         }
+        return self._send(SERVICE, "POST", "/", headers, request)
+
+    def send_rest(self, service: str, method: str, path: str, request: Mapping[str, Any] | None) -> bytes:
+        """As `send`, for the REST-JSON API with this signing name."""
+        return self._send(service, method, path, {"content-type": "application/json"}, request)
+
+    def _send(
+        self, service: str, method: str, path: str, headers: dict[str, str], request: Mapping[str, Any] | None
+    ) -> bytes:
         try:
-            body, retries = orjson.dumps(request), 0
+            body, retries = b"" if request is None else orjson.dumps(request), 0
         except orjson.JSONEncodeError as error:
             raise validation(f"A name or value cannot be sent: {error}") from None
         while True:
             self.pause(0.02 * (2**retries - 1))
             try:
-                return self._post(headers, body)
+                return self._try(service, method, path, headers, body)
             except ApiError as error:
                 if error.type in _THROTTLED and not self._interactive:
                     self.pause(0.5)
@@ -157,13 +167,13 @@ class RouterClient:
         """The error for an answer that cannot be decoded."""
         return UnreachableError(f"The server at {self.endpoint} is not a Trizone router.")
 
-    def _post(self, headers: dict[str, str], body: bytes) -> bytes:
+    def _try(self, service: str, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
         try:
             connection = self._idle.pop()
         except IndexError:
             connection = self._connection(self.endpoint, API_ANSWER_S)
         try:
-            return self._exchange(connection, "POST", "/", body, headers)
+            return self._exchange(connection, method, path, body, headers, service)
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             raise unavailable(f"{self.endpoint} does not answer: {error}") from None
@@ -203,17 +213,23 @@ class RouterClient:
         raise UnreachableError(f"No Trizone router answers at {self.endpoint}: {reason}.")
 
     def _exchange(
-        self, connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: dict[str, str]
+        self,
+        connection: http.client.HTTPConnection,
+        method: str,
+        path: str,
+        body: bytes,
+        headers: dict[str, str],
+        api: str = "",
     ) -> bytes:
-        """Raises ApiError for any status but 200."""
+        """Raises ApiError unless it succeeds. `api` is the signing name, or "" for an admin route."""
         environment, target = ChainMap(dict(self.variables), os.environ), headers.get("x-amz-target", "")
-        signed = signed_headers(self.endpoint.address, path, environment, method, body, target)
+        signed = signed_headers(self.endpoint.address, path, environment, method, body, target, api or SERVICE)
         connection.request(method, path, body or None, headers | signed)
         response = connection.getresponse()
         status, content, self._cluster_tag = response.status, response.read(), response.getheader(CLUSTER_HEADER)
-        if status == 200 and (not target or content.lstrip()[:1] in (b"{", b"")):
+        if status in (200, 202) and (not api or content.lstrip()[:1] in (b"{", b"")):
             return content
-        if status == 200:
+        if status in (200, 202):
             raise validation(f"The server at {self.endpoint} does not answer as DynamoDB does")
         try:
             error = orjson.loads(content)
@@ -267,7 +283,13 @@ def _variable(environment: Mapping[str, str], name: str) -> str:
 
 
 def signed_headers(
-    host: str, path: str, environment: Mapping[str, str], method: str = "GET", body: bytes = b"", target: str = ""
+    host: str,
+    path: str,
+    environment: Mapping[str, str],
+    method: str = "GET",
+    body: bytes = b"",
+    target: str = "",
+    service: str = SERVICE,
 ) -> dict[str, str]:
     """The headers of a request with Signature Version 4."""
     key, secret = (
@@ -282,4 +304,6 @@ def signed_headers(
     if target:
         headers["x-amz-target"] = target
     region = _variable(environment, "AWS_REGION") or _variable(environment, "AWS_DEFAULT_REGION") or "us-east-1"
-    return signing.signed_headers(signing.SigningKey(key, secret, region), time.time(), method, path, headers, body)
+    return signing.signed_headers(
+        signing.SigningKey(key, secret, region, service), time.time(), method, path, headers, body
+    )

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+from typing import Final
+
 from trizone.cluster.consumer.ports import Host, Listing
 from trizone.dynamo.triggers.batches import Record
 from trizone.dynamo.triggers.cursor import FINISHED, ShardCursor
 from trizone.dynamo.triggers.progress import Progress
+
+READS_AT_ONCE: Final = 16
 
 
 async def first_waiting(host: Host, progress: Progress, listing: Listing) -> list[Record]:
@@ -15,9 +20,17 @@ async def first_waiting(host: Host, progress: Progress, listing: Listing) -> lis
     """
     cursor, heads = ShardCursor(progress.positions), {shard.id: shard.head for shard in listing.shards}
     cursor.update(listing.shards)
+    behind = [
+        (shard, position, head)
+        for shard, position in cursor.unfinished().items()
+        if (head := heads.get(shard)) is not None and (head == FINISHED or position < head)
+    ]
     found = []
-    for shard, position in cursor.unfinished().items():
-        if (head := heads.get(shard)) is not None and (head == FINISHED or position < head):
-            records = (await host.read(shard, position, 1)).records
-            found += [record for record in records if head == FINISHED or record.sequence < head]
+    for start in range(0, len(behind), READS_AT_ONCE):
+        some = behind[start : start + READS_AT_ONCE]
+        pages = await asyncio.gather(*(host.read(shard, at, 1) for shard, at, _ in some), return_exceptions=True)
+        for (_, _, head), page in zip(some, pages, strict=True):
+            if isinstance(page, BaseException):
+                raise page
+            found += [record for record in page.records if head == FINISHED or record.sequence < head]
     return found

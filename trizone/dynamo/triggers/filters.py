@@ -1,20 +1,170 @@
-"""Lambda's event filters."""
+"""Lambda's event filters, whose syntax is that of EventBridge's patterns.
+
+The operators are those of the table in Lambda's guide ("Filter rule syntax"), and the forms in which EventBridge nests
+them. Matching visits a part of the event at most once for each part of the pattern.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any
+import operator
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, TypeAlias
 
 import orjson
 
+DEPTH_MAX: Final = 72
+"""An item has 32 levels, of which each takes two in an event."""
+OPERATORS_MAX: Final = 100
+"""Of one pattern, with `$or`'s alternatives. Each may have to look at all elements of a list."""
+
+_Test: TypeAlias = Callable[[Any], bool]
+_MISSING: Final = object()
+_COMPARISONS: Final = {"=": operator.eq, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
+_TEXT_TESTS: Final[dict[str, Callable[[str, Any], bool]]] = {"prefix": str.startswith, "suffix": str.endswith}
+
+
+class PatternError(ValueError):
+    """An invalid pattern. The text is one sentence."""
+
 
 def compile_filters(patterns: Sequence[str]) -> Callable[[dict[str, Any]], bool]:
-    """Whether a record of an event matches one of the patterns."""
-    parsed = [orjson.loads(pattern) for pattern in patterns]
-    return lambda record: any(_matches(pattern, record) for pattern in parsed)
+    """Whether a record of an event matches one of the patterns. Raises PatternError."""
+    tests = [_Compiler().of_object(_parsed(pattern), 1) for pattern in patterns]
+    return lambda record: any(test(record) for test in tests)
 
 
-def _matches(pattern: Any, value: Any) -> bool:
-    if isinstance(pattern, dict):
-        return isinstance(value, dict) and all(_matches(each, value.get(name)) for name, each in pattern.items())
-    return value in pattern
+def _parsed(pattern: str) -> Any:
+    try:
+        return orjson.loads(pattern)
+    except orjson.JSONDecodeError:
+        raise PatternError("A pattern must be JSON.") from None
+
+
+class _Compiler:
+    """Compiles one pattern."""
+
+    def __init__(self) -> None:
+        self._operators = 0
+
+    def of_object(self, pattern: Any, depth: int) -> _Test:
+        """The test of one object of the event. All members must match."""
+        if not isinstance(pattern, dict) or not pattern:
+            raise PatternError("A pattern and the objects in it must be JSON objects with at least one member.")
+        if depth > DEPTH_MAX:
+            raise PatternError(f"A pattern may have {DEPTH_MAX} levels.")
+        tests = [self._of_member(name, wanted, depth) for name, wanted in pattern.items()]
+        return tests[0] if len(tests) == 1 else lambda parent: all(test(parent) for test in tests)
+
+    def _of_member(self, name: str, wanted: Any, depth: int) -> _Test:
+        if name == "$or":
+            if not isinstance(wanted, list) or len(wanted) < 2:
+                raise PatternError("$or needs a list of at least two patterns.")
+            self._count(len(wanted))
+            tests = [self.of_object(each, depth + 1) for each in wanted]
+            return lambda parent: any(test(parent) for test in tests)
+        if isinstance(wanted, dict):
+            inner = self.of_object(wanted, depth + 1)
+            return lambda parent: any(map(inner, _objects(parent.get(name))))
+        if not isinstance(wanted, list) or not wanted:
+            raise PatternError(f"The value of {name[:100]!r} must be an object or a list that is not empty.")
+        leaf = self._of_leaf(wanted)
+        return lambda parent: any(map(leaf, _leaves(parent.get(name, _MISSING))))
+
+    def _of_leaf(self, wanted: list[Any]) -> _Test:
+        rules = [each for each in wanted if isinstance(each, dict)]
+        self._count(len(rules))
+        tests = [_one_of([each for each in wanted if not isinstance(each, dict)]), *map(_of_rule, rules)]
+        return tests[0] if not rules else lambda value: any(test(value) for test in tests)
+
+    def _count(self, operators: int) -> None:
+        self._operators += operators
+        if self._operators > OPERATORS_MAX:
+            raise PatternError(f"A pattern may have {OPERATORS_MAX} operators.")
+
+
+def _elements(value: Any) -> Iterator[Any]:
+    for each in value:
+        if isinstance(each, list):
+            yield from _elements(each)
+        else:
+            yield each
+
+
+def _objects(value: Any) -> Sequence[dict[str, Any]]:
+    """A missing object counts as an empty one, in which `exists: false` matches."""
+    if isinstance(value, list):
+        return [each for each in _elements(value) if isinstance(each, dict)] or ({},)
+    return (value if isinstance(value, dict) else {},)
+
+
+def _leaves(value: Any) -> Sequence[Any]:
+    """An object is no leaf, so as on Lambda it counts as missing."""
+    if isinstance(value, list):
+        return [each for each in _elements(value) if not isinstance(each, dict)] or (_MISSING,)
+    return (_MISSING if isinstance(value, dict) else value,)
+
+
+def _one_of(values: list[Any]) -> _Test:
+    """Lambda compares numbers as text, so 300 is not 300.0."""
+    if any(isinstance(each, list) for each in values):
+        raise PatternError("A list of values cannot contain a list.")
+    wanted = {(type(each), each) for each in values}
+    return lambda value: (type(value), value) in wanted
+
+
+def _of_rule(rule: dict[str, Any]) -> _Test:
+    match list(rule.items()):
+        case [("exists", bool(exists))]:
+            return lambda value: (value is not _MISSING) == exists
+        case [("numeric", list(terms))]:
+            return _numeric(terms)
+        case [("anything-but", excluded)]:
+            test = _excluded(excluded)
+            return lambda value: value is not _MISSING and not test(value)
+        case [("prefix" | "suffix" as name, {"equals-ignore-case": str(text), **rest})] if not rest:
+            part, holds = text.casefold(), _TEXT_TESTS[name]
+            cut = slice(len(part)) if name == "prefix" else slice(-len(part), None) if part else slice(0)
+            return lambda value: isinstance(value, str) and holds(value[cut].casefold(), part)
+        case [("prefix" | "suffix" | "equals-ignore-case" as name, str(text))]:
+            return _of_texts(name, [text])
+        case [("exists" | "numeric" | "prefix" | "suffix" | "equals-ignore-case" as name, _)]:
+            raise PatternError(f"The value of {name} has the wrong type.")
+        case [(name, _)]:
+            raise PatternError(f"Lambda's filters have no operator {name[:100]!r}.")
+    raise PatternError("An object in a list of values must have exactly one operator.")
+
+
+def _of_texts(name: str, texts: list[str]) -> _Test:
+    if name in _TEXT_TESTS:
+        holds, parts = _TEXT_TESTS[name], tuple(texts)
+        return lambda value: isinstance(value, str) and holds(value, parts)
+    folded = {text.casefold() for text in texts}
+    longest = max(map(len, folded))  # folding never shortens a text
+    return lambda value: isinstance(value, str) and len(value) <= longest and value.casefold() in folded
+
+
+def _excluded(excluded: Any) -> _Test:
+    name, given = next(iter(excluded.items())) if isinstance(excluded, dict) and len(excluded) == 1 else ("", excluded)
+    values = given if isinstance(given, list) else [given]
+    are_texts = all(isinstance(each, str) for each in values)
+    if values and given is excluded and (are_texts or all(map(_is_number, values))):
+        return _one_of(values)
+    if values and are_texts and (name == "equals-ignore-case" or (name in _TEXT_TESTS and all(values))):
+        return _of_texts(name, values)
+    raise PatternError("anything-but needs strings, numbers, or one of prefix, suffix and equals-ignore-case.")
+
+
+def _numeric(terms: list[Any]) -> _Test:
+    match terms:
+        case ["=" | "<" | "<=" | ">" | ">=", bound] if _is_number(bound):
+            pass
+        case [">" | ">=", low, "<" | "<=", high] if _is_number(low) and _is_number(high) and low < high:
+            pass
+        case _:
+            raise PatternError('numeric needs a comparison such as ["=", 3], or a range such as [">", 0, "<=", 5].')
+    bounds = [(_COMPARISONS[sign], bound) for sign, bound in zip(terms[::2], terms[1::2], strict=True)]
+    return lambda value: _is_number(value) and all(holds(value, bound) for holds, bound in bounds)
+
+
+def _is_number(value: Any) -> bool:
+    return type(value) in (int, float)

@@ -30,6 +30,9 @@ class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
     tumbling_window_s: int = 0
     filters: tuple[str, ...] = ()
     """Patterns, of which one must match."""
+    on_failure: str = ""
+    """The failure destination. It is only shown: failure records are kept in the progress table."""
+    tags: tuple[tuple[str, str], ...] = ()
 
     @property
     def function_name(self) -> str:

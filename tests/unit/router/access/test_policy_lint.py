@@ -9,6 +9,7 @@ import pytest
 from trizone.router.access import authorization, credentials
 from trizone.router.access import permissions as asks
 from trizone.router.admin.policy_lint import CONDITION_KEYS, policy_warnings
+from trizone.router.apis.lambda_ import permissions as lambda_
 
 OWN, OTHER = "111111111111", "222222222222"
 
@@ -56,5 +57,5 @@ def test_what_may_match_gets_no_warning(members):
 
 
 def test_the_known_condition_keys_are_those_that_requests_get():
-    source = "".join(Path(module.__file__).read_text() for module in (asks, authorization, credentials))
-    assert set(re.findall(r'"((?:aws|dynamodb):[a-z]+)"', source)) == set(CONDITION_KEYS)
+    source = "".join(Path(module.__file__).read_text() for module in (asks, authorization, credentials, lambda_))
+    assert set(re.findall(r'"((?:aws|dynamodb|lambda):[a-z]+)"', source)) == set(CONDITION_KEYS)

@@ -1,0 +1,1 @@
+"""Lambda's operations on event source mappings."""

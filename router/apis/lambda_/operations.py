@@ -1,0 +1,18 @@
+"""The API of Lambda. Its operations are imported when the first is used."""
+
+from __future__ import annotations
+
+from trizone.cluster.runtime.imports import LazyMapping
+from trizone.router.api import Api, OperationSpec
+from trizone.router.apis.lambda_.protocol import ROUTES, LambdaProtocol
+from trizone.router.apis.lambda_.shapes import SERVICE
+from trizone.router.shapes.validation import compile_service
+
+
+def _spec(name: str) -> OperationSpec:
+    from trizone.router.apis.lambda_.handlers import spec_of
+
+    return spec_of(name)
+
+
+LAMBDA = Api("lambda", LambdaProtocol(), compile_service(SERVICE, "lambda:"), LazyMapping(ROUTES, _spec))

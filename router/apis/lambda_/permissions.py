@@ -1,0 +1,49 @@
+"""The permissions of Lambda's operations.
+
+Routers read a mapping's stream without a role. So whoever chooses the function must be allowed to read the stream.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trizone.cluster.catalog.mappings import MAPPINGS
+from trizone.router.access.permissions import AccessRequest, Arns
+from trizone.router.apis.lambda_.options import Body, function_arn, mapping_arn, named_uuid, source_arn
+from trizone.router.catalog import table_name
+
+FUNCTION_ARN: Final = "lambda:functionarn"
+JUDGED_AS: Final = dict.fromkeys(
+    ("GetEventSourceMappingStatus", "ListEventSourceMappingFailures"), "GetEventSourceMapping"
+)
+
+
+def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
+    """Creating and listing concern all mappings' ARNs, and the rest that of one."""
+    name = action.removeprefix("lambda:")
+    action = f"lambda:{JUDGED_AS.get(name, name)}"
+    if name == "ListEventSourceMappings":
+        yield AccessRequest(action, mapping_arn("*", arns))
+    elif name == "CreateEventSourceMapping":
+        for each in (action, "lambda:TagResource") if body.get("Tags") else (action,):
+            yield _with_function(each, mapping_arn("*", arns), function_arn(body["FunctionName"], arns))
+        yield from _reading(source_arn(body), arns)
+    else:
+        uuid = named_uuid(body, arns)
+        if (mapping := MAPPINGS.get(arns.records, uuid)) is None:
+            yield AccessRequest(action, mapping_arn(uuid, arns), is_known=False)
+            return
+        yield _with_function(action, mapping_arn(uuid, arns), mapping.function_arn)
+        if "FunctionName" in body and (new := function_arn(body["FunctionName"], arns)) != mapping.function_arn:
+            yield _with_function(action, mapping_arn(uuid, arns), new)
+            yield from _reading(mapping.stream_arn, arns)
+
+
+def _with_function(action: str, resource: str, function: str) -> AccessRequest:
+    return AccessRequest(action, resource, details=lambda _table, _wanted: {FUNCTION_ARN: (function,)})
+
+
+def _reading(stream: str, arns: Arns) -> Iterator[AccessRequest]:
+    for name in ("DescribeStream", "GetShardIterator", "GetRecords"):
+        yield AccessRequest(f"dynamodb:{name}", arns.stream(stream), table_name(stream))

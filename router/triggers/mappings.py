@@ -1,0 +1,79 @@
+"""Creates, changes and deletes mappings: a catalog record, and rows in the progress table. All raise ApiError."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from trizone.cluster.catalog.mappings import MAPPINGS, check_room
+from trizone.dynamo.errors import ApiError, resource_not_found
+from trizone.dynamo.triggers.cursor import latest
+from trizone.dynamo.triggers.mappings import EventSourceMapping
+from trizone.router.context import RequestContext
+from trizone.router.streams.identifiers import find_stream
+from trizone.router.triggers.host import listing_of
+from trizone.router.triggers.progress_table import ProgressTable
+
+_log = logging.getLogger(__name__)
+
+
+def existing(mapping: EventSourceMapping | None) -> EventSourceMapping:
+    """Raises Lambda's error for a missing mapping."""
+    if mapping is None:
+        raise resource_not_found("The resource you requested does not exist.")
+    return mapping
+
+
+async def create(mapping: EventSourceMapping, context: RequestContext) -> EventSourceMapping:
+    """Store a mapping with a new UUID. With LATEST it gets every write that follows the return."""
+    mapping, may_be_stored = _modified(mapping, context), False
+    table, stream = await find_stream(mapping.stream_arn, context)
+    check_room(context.catalog.topology.records, mapping)  # auto-admin decides, but most refusals need no row
+    is_latest = mapping.starting_position == "LATEST"
+    positions = latest((await listing_of(table, stream, context)).shards) if is_latest else {}
+    await ProgressTable(context, mapping.uuid).create(positions)
+
+    def store(_: EventSourceMapping | None) -> EventSourceMapping:
+        nonlocal may_be_stored
+        may_be_stored = True
+        return mapping
+
+    try:
+        await context.catalog.changes.change_record(MAPPINGS, mapping.uuid, store)
+    except ApiError as error:
+        if error.status < 500 or not may_be_stored:  # a mapping without its row would never run
+            await _delete_rows(mapping.uuid, context)
+        raise
+    return mapping
+
+
+async def update(
+    uuid: str, change: Callable[[EventSourceMapping], EventSourceMapping], context: RequestContext
+) -> EventSourceMapping:
+    """`change` may be applied to its own result."""
+
+    def modify(stored: EventSourceMapping | None) -> EventSourceMapping:
+        changed = change(existing(stored))
+        return changed if changed == stored else _modified(changed, context)
+
+    return existing(await context.catalog.changes.change_record(MAPPINGS, uuid, modify))
+
+
+async def delete(uuid: str, context: RequestContext) -> None:
+    """With its progress and failure records."""
+    await context.catalog.changes.change_record(MAPPINGS, uuid, lambda _: None)
+    await _delete_rows(uuid, context)
+
+
+async def _delete_rows(uuid: str, context: RequestContext) -> None:
+    try:
+        await ProgressTable(context, uuid).delete()
+    except ApiError as error:
+        _log.warning("the mapping %s is gone, but its unused rows may remain: %s", uuid, error.message)
+
+
+def _modified(mapping: EventSourceMapping, context: RequestContext) -> EventSourceMapping:
+    """Consumers order a mapping's versions by this time, and routers' clocks differ."""
+    return replace(mapping, modified=round(max(context.clock.wall(), mapping.modified + 0.001), 3))

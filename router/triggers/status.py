@@ -1,0 +1,60 @@
+"""How a mapping is doing, from its stored progress. Any router can tell, whoever owns the mapping."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from trizone.cluster.consumer.backlog import first_waiting
+from trizone.cluster.consumer.lease import TAKEOVER_S
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.triggers.mappings import EventSourceMapping
+from trizone.dynamo.triggers.progress import Progress
+from trizone.router.context import RequestContext
+from trizone.router.triggers.host import MappingHost
+from trizone.router.triggers.progress_table import ProgressTable
+
+LOAD_S: Final = 2.0
+LAG_S: Final = 5.0
+NO_ENDPOINT: Final = "PROBLEM: Nothing calls the function, because the setting lambda_endpoint is empty"
+UNREADABLE: Final = "PROBLEM: The mapping's progress cannot be read"
+
+
+def has_live_owner(progress: Progress, context: RequestContext) -> bool:
+    """By this router's clock, so it is good for display only."""
+    return bool(progress.owner) and context.clock.wall() - progress.saved_ms / 1000 < TAKEOVER_S
+
+
+def last_result(mapping: EventSourceMapping, progress: Progress, context: RequestContext) -> str:
+    """Lambda's LastProcessingResult."""
+    has_endpoint = context.settings is not None and context.settings.lambda_endpoint
+    if mapping.enabled and not (mapping.local or has_endpoint or has_live_owner(progress, context)):
+        return NO_ENDPOINT
+    return progress.result
+
+
+async def last_results(mappings: Sequence[EventSourceMapping], context: RequestContext) -> list[str]:
+    """The `last_result` of each, even while the progress table is unavailable."""
+
+    async def load(mapping: EventSourceMapping) -> str:
+        try:
+            async with asyncio.timeout(LOAD_S):
+                progress = await ProgressTable(context, mapping.uuid).load()
+        except (ApiError, TimeoutError):
+            return UNREADABLE
+        return UNREADABLE if progress is None else last_result(mapping, progress, context)
+
+    return await asyncio.gather(*map(load, mappings))
+
+
+async def lag_s(mapping: EventSourceMapping, progress: Progress, context: RequestContext) -> float | None:
+    """The age of the oldest record that is not over. None if the stream is gone or cannot be read now."""
+    host = MappingHost(context, mapping.uuid)
+    try:
+        async with asyncio.timeout(LAG_S):
+            waiting = await first_waiting(host, progress, await host.shards())
+    except (ApiError, TimeoutError):
+        return None
+    now_ms = int(context.clock.wall() * 1000)
+    return max([0, *(now_ms - record.time_ms for record in waiting)]) / 1000
