@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Final
+from typing import Final, Protocol, runtime_checkable
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.consumer.consumer import Consumer
@@ -14,6 +14,13 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.router.context import RequestContext
 
 WATCH_S: Final = 60.0
+
+
+@runtime_checkable
+class _Connected(Protocol):
+    """A sink with connections of its own, which end with its mapping."""
+
+    def close(self) -> None: ...
 
 
 class ConsumerRunner:
@@ -28,6 +35,7 @@ class ConsumerRunner:
     ) -> None:
         self._name, self._context, self._wanted, self._open = name, context, wanted, open_
         self.consumers: dict[str, Consumer] = {}
+        self._sinks: dict[str, Sink] = {}
         self._tasks = Tasks()
 
     def start(self) -> None:
@@ -39,13 +47,16 @@ class ConsumerRunner:
         consumers = list(self.consumers.values())
         await self._tasks.stop()
         await asyncio.gather(*(each.close() for each in consumers))
+        for id_ in list(self._sinks):
+            self._close_sink(id_)
 
     async def _watch(self) -> None:
         catalog = self._context.catalog
         while True:
             for id_ in self._wanted(catalog.topology):
                 if id_ not in self.consumers:
-                    self.consumers[id_] = Consumer(*self._open(id_), self._context.clock, self._new_owner)
+                    host, self._sinks[id_] = self._open(id_)
+                    self.consumers[id_] = Consumer(host, self._sinks[id_], self._context.clock, self._new_owner)
                     self._tasks.restarting("trigger_mapping", partial(self._run, id_))
             epoch, version = catalog.topology.at
             await catalog.wait_for(epoch, version + 1, WATCH_S)
@@ -53,6 +64,11 @@ class ConsumerRunner:
     async def _run(self, id_: str) -> None:
         await self.consumers[id_].run()
         del self.consumers[id_]
+        self._close_sink(id_)
+
+    def _close_sink(self, id_: str) -> None:
+        if isinstance(sink := self._sinks.pop(id_), _Connected):
+            sink.close()
 
     def _new_owner(self) -> str:
         return f"{self._name}/{self._context.random.bytes(6).hex()}"

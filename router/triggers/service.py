@@ -57,6 +57,10 @@ class RouterTriggers:
 
     def start(self) -> None:
         """Deliver to the endpoints that the settings name."""
+        if self._settings.lambda_endpoint:
+            from trizone.router.triggers.invoke import InvokeSink
+
+            self.deliver(lambda: InvokeSink(self._settings, self._requests.clock))
 
     def deliver(self, sink: Callable[[], Sink]) -> None:
         """Run the mappings that are not local, each with a new `sink`."""

@@ -1,0 +1,76 @@
+"""Calls functions through Lambda's Invoke API, on Lambda or on an emulator."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+from urllib.parse import quote
+
+import orjson
+
+from trizone.cluster.net.http_client import HttpAnswer, HttpError
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.settings import RouterSettings
+from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Returned
+from trizone.router.triggers.endpoint import ServiceEndpoint
+
+CALL_S: Final = 900.0
+"""The longest timeout that a function can have on Lambda."""
+ERROR_BYTES_MAX: Final = 1 << 20
+TEXT_LENGTH_MAX: Final = 500
+
+_HEADERS: Final = {"content-type": "application/json", "x-amz-invocation-type": "RequestResponse"}
+_TIMED_OUT = re.compile(rb"Task timed out after [\d.]+ seconds")
+
+
+class InvokeSink:
+    """The sink of one mapping. Its connections are its own, so a function that hangs holds up no other."""
+
+    def __init__(self, settings: RouterSettings, clock: Clock) -> None:
+        self._endpoint, self._clock = ServiceEndpoint.of(settings.lambda_endpoint, "lambda", settings), clock
+
+    async def deliver(self, batch: Batch) -> Outcome:
+        """As `Sink.deliver`."""
+        path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
+        try:
+            return judge(await self._endpoint.post(path, _HEADERS, batch.event(), self._clock.wall(), CALL_S))
+        except HttpError as error:
+            # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
+            return Raised(str(error)) if error.timed_out else NotCalled(str(error))
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._endpoint.client.close()
+
+
+def judge(answer: HttpAnswer) -> Outcome:
+    """Lambda marks a function's error by a header. The Runtime Interface Emulator sends just a body, as 200 or 502."""
+    status, headers, body = answer
+    request_id, members = headers.get("x-amzn-requestid", "")[:100], _members(body)
+    is_plain = not headers.keys() & {"x-amz-executed-version", "x-amzn-errortype"}
+    has_failed = "errorType" in members and ("errorMessage" in members or status != 200)
+    if "x-amz-function-error" in headers or (
+        is_plain and status in (200, 502) and (has_failed or _TIMED_OUT.match(body))
+    ):
+        return Raised(_text(members.get("errorType"), members.get("errorMessage") or body), request_id)
+    if status in (200, 204) and not body.startswith(b"<"):  # a web server's page is no function's result
+        return Returned(body, request_id)
+    kind = headers.get("x-amzn-errortype", "").partition(":")[0] or members.get("__type")
+    text = f"lambda_endpoint answered {status}: {_text(kind, members.get('message') or members.get('Message') or body)}"
+    if status == 404 and not kind and not members:
+        text += ' (the Runtime Interface Emulator has only a function named "function")'
+    # A batch that is too large would be refused for ever, whereas attempts can end or bisect it.
+    return Raised(text, request_id) if status == 413 else NotCalled(text.removesuffix(": "))
+
+
+def _members(body: bytes) -> dict[str, Any]:
+    try:
+        members = orjson.loads(body) if len(body) <= ERROR_BYTES_MAX else None
+    except orjson.JSONDecodeError:
+        return {}
+    return members if isinstance(members, dict) else {}
+
+
+def _text(*parts: object) -> str:
+    texts = (part[:TEXT_LENGTH_MAX] for part in parts if isinstance(part, str | bytes) and part)
+    return ": ".join(text.decode(errors="replace") if isinstance(text, bytes) else text for text in texts).strip()

@@ -1,0 +1,97 @@
+"""The HTTP client against a server that answers with given bytes."""
+
+import asyncio
+from contextlib import asynccontextmanager, closing, suppress
+
+import pytest
+
+from trizone.cluster.net import http_client
+from trizone.cluster.net.http_client import HttpClient, HttpError
+
+OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
+CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nh\r\n"
+
+
+@asynccontextmanager
+async def serving(answer, *, closes=False):
+    """A client, and the server's connections."""
+    writers, tasks = [], []
+
+    async def serve(reader, writer):
+        writers.append(writer)
+        tasks.append(asyncio.current_task())
+        with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError):
+            while await reader.readuntil(b"\r\n\r\nbody"):
+                writer.write(answer)
+                if closes:
+                    return
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        with closing(HttpClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")) as client:
+            yield client, writers
+        await asyncio.gather(*tasks)
+
+
+async def ask(client, seconds=30):
+    return await client.request("POST", "/", {}, b"body", seconds)
+
+
+@pytest.mark.parametrize(
+    ("answer", "closes", "connections"),
+    [
+        (OK, False, 1),
+        (CHUNKED + b"1\r\ni\r\n0\r\n\r\n", False, 1),
+        (b"HTTP/1.1 100 Continue\r\n\r\n" + OK, False, 1),
+        (OK.replace(b"OK\r\n", b"OK\r\nConnection: close\r\n"), False, 2),
+        (b"HTTP/1.0 200 OK\r\n\r\nhi", True, 2),
+    ],
+)
+async def test_answers_are_read_and_connections_kept_where_allowed(answer, closes, connections, monkeypatch):
+    monkeypatch.setattr(http_client, "IDLE_S", 60)
+    async with serving(answer, closes=closes) as (client, writers):
+        for _ in range(2):
+            status, _, body = await ask(client)
+            assert (status, body) == (200, b"hi")
+        assert len(writers) == connections
+
+
+@pytest.mark.parametrize("answer", [b"", OK[:20], OK[:-1], CHUNKED, b"SSH-2.0\r\n"])
+async def test_an_incomplete_answer_is_an_error(answer):
+    async with serving(answer, closes=True) as (client, _):
+        with pytest.raises(HttpError, match="no valid answer") as caught:
+            await ask(client)
+    assert (caught.value.was_sent, caught.value.timed_out) == (True, False)
+
+
+async def test_an_oversized_answer_is_an_error(monkeypatch):
+    monkeypatch.setattr(http_client, "ANSWER_BYTES_MAX", len(OK) - 1)
+    async with serving(OK) as (client, _):
+        with pytest.raises(HttpError, match="sent more than"):
+            await ask(client)
+
+
+async def test_a_silent_server_times_out_and_a_stopped_one_gets_nothing():
+    async with serving(b"") as (client, _):
+        with pytest.raises(HttpError, match="did not answer") as caught:
+            await ask(client, 0.05)
+        assert caught.value.timed_out
+    with pytest.raises(HttpError, match="cannot be reached") as caught:
+        await ask(client)
+    assert not caught.value.was_sent
+
+
+@pytest.mark.parametrize("is_closed", [False, True])
+async def test_a_stale_connection_is_replaced(is_closed, monkeypatch):
+    monkeypatch.setattr(http_client, "IDLE_S", 60 if is_closed else 0)
+    async with serving(OK, closes=is_closed) as (client, writers):
+        await ask(client)
+        if is_closed:
+            await client._idle[0].reader.read()
+        assert ((await ask(client)).body, len(writers)) == (b"hi", 2)
+
+
+async def test_text_cannot_add_a_header():
+    async with serving(OK) as (client, writers):
+        with pytest.raises(AssertionError):
+            await client.request("POST", "/", {"a": "b\r\nc: d"}, b"body", 30)
+        assert not writers
