@@ -10,7 +10,7 @@ entry, and stays there until the reader has finished the parent.
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -52,19 +52,31 @@ def region_fill(number: int) -> int:
     return _REGION_FILL | number
 
 
-def reader_names(table: Table | None) -> tuple[bytes, ...]:
-    """The readers of a table's changes, excluding its streams."""
-    if table is None:
-        return ()
-    indexes = tuple(index_reader(index.table) for index in table.global_indexes)
-    regions = tuple(region_reader(replica.number) for replica in readers_of(table))
-    return indexes + regions + ((ARCHIVE_READER,) if table.archived else ())
+class TableReader(NamedTuple):
+    """A reader as its table's schema names it.
+
+    `id` is the index's table id, the region's number or the stream's label. Only the first two have a backfill.
+    """
+
+    kind: str
+    id: str
+    fill_id: int | None = None
+
+    @property
+    def name(self) -> bytes:
+        """The reader's name in log entries and stores."""
+        return f"{self.kind} {self.id}".encode()
 
 
-def fill_ids(table: Table) -> tuple[int, ...]:
-    """The backfill ids of the table's global indexes and regions."""
-    indexes = tuple(index.table for index in table.global_indexes)
-    return indexes + tuple(region_fill(replica.number) for replica in readers_of(table))
+def table_readers(table: Table, cut_off: Collection[int] = ()) -> list[TableReader]:
+    """Everything that follows the table's new changes, except the regions with the numbers `cut_off`."""
+    regions = [replica.number for replica in readers_of(table) if replica.number not in cut_off]
+    return [
+        *(TableReader(INDEX, str(index.table), index.table) for index in table.global_indexes),
+        *(TableReader(REGION, str(number), region_fill(number)) for number in regions),
+        *([TableReader(ARCHIVE, "0")] if table.archived else []),
+        *([TableReader(STREAM, table.stream.label)] if table.stream else []),
+    ]
 
 
 class Fill(NamedTuple):
@@ -98,10 +110,7 @@ class ChangeSpan(NamedTuple):
 
 
 class Reader(NamedTuple):
-    """One reader of a partition. It needs no change row up to `position`.
-
-    `id` is the index's table id, the region's number or the stream's label. Only the first two have a `fill`.
-    """
+    """A `TableReader` in one partition. It needs no change row up to `position`."""
 
     kind: str
     id: str
@@ -111,7 +120,7 @@ class Reader(NamedTuple):
     @property
     def name(self) -> bytes:
         """The reader's name in log entries and stores."""
-        return f"{self.kind} {self.id}".encode()
+        return TableReader(self.kind, self.id).name
 
 
 @dataclass(frozen=True)
@@ -120,7 +129,7 @@ class ChangeReaders:
 
     `positions`: each reader's cursor; it needs no change row up to there. `fills`: backfills by index table id or
     `region_fill`. `streams`: by label, including ended ones that are still readable. `cut_off`: the numbers of regions
-    that fell too far behind, for which nothing is retained.
+    that fell too far behind, for which nothing is retained. `listed`: the readers that have `positions`.
     """
 
     positions: Mapping[bytes, int] = field(default_factory=dict)
@@ -128,6 +137,7 @@ class ChangeReaders:
     streams: StreamRanges = field(default_factory=dict)
     cut_off: frozenset[int] = frozenset()
     span: ChangeSpan = field(default_factory=ChangeSpan)
+    listed: tuple[TableReader, ...] = field(default=(), compare=False)
     follows: bool = field(init=False, compare=False)
     """Whether new writes need change rows."""
     are_urgent: bool = field(init=False, compare=False)
@@ -146,15 +156,10 @@ class ChangeReaders:
     def all(self) -> list[Reader]:
         """Every reader, including the streams."""
         readers = [Reader(STREAM, label, known.trimmed) for label, known in self.streams.items()]
-        for name, position in self.positions.items():
-            kind, _, id_ = name.decode().partition(" ")
-            readers.append(Reader(kind, id_, position, self._fill_of(kind, id_)))
+        for each in self.listed:
+            fill = None if each.fill_id is None else self.fills[each.fill_id]
+            readers.append(Reader(each.kind, each.id, self.positions[each.name], fill))
         return readers
-
-    def _fill_of(self, kind: str, id_: str) -> Fill | None:
-        if kind == INDEX:
-            return self.fills[int(id_)]
-        return self.fills[region_fill(int(id_))] if kind == REGION else None
 
     @property
     def needs_items(self) -> bool:
@@ -181,27 +186,25 @@ class ChangeReaders:
         `first`: this is the partition's first schema.
         """
         cut_off = self.cut_off & {replica.number for replica in readers_of(table)}
-        gone = {region_reader(number) for number in cut_off}
-        names = [name for name in reader_names(table) if name not in gone]
-        positions = {name: self.positions.get(name, position) for name in names}
-        gone_fills = {region_fill(number) for number in cut_off}
-        wanted = [fill for fill in fill_ids(table) if fill not in gone_fills]
+        readers = table_readers(table, cut_off)
+        listed = _with_cursors(readers)
+        positions = {each.name: self.positions.get(each.name, position) for each in listed}
         # An index created with its table needs no backfill.
-        fills = {fill: self.fills.get(fill, Fill(first, position)) for fill in wanted}
+        fills = {id_: self.fills.get(id_, Fill(first, position)) for _, _, id_ in listed if id_ is not None}
         for name in positions.keys() ^ self.positions.keys():
             batch.meta[_READER + name] = _POSITION.pack(positions[name]) if name in positions else None
         for fill in fills.keys() ^ self.fills.keys():
             batch.meta[_fill_name(fill)] = _encode_fill(fills[fill]) if fill in fills else None
         for number in self.cut_off - cut_off:
             batch.meta[_CUT + b"%d" % number] = None
-        current = "" if table.stream is None or self.span.end else table.stream.label
+        current = [each.id for each in readers if each.kind == STREAM and not self.span.end]
         streams = stream_ranges.with_current(self.streams, current, position, batch)
-        return ChangeReaders(positions, fills, streams, cut_off, self.span)
+        return ChangeReaders(positions, fills, streams, cut_off, self.span, listed)
 
     def sealed(self, lineage: Lineage, batch: WriteBatch) -> ChangeReaders:
         """After the partition was sealed: its streams end there."""
         span = ChangeSpan.of(lineage)
-        return replace(self, span=span, streams=stream_ranges.with_current(self.streams, "", span.end, batch))
+        return replace(self, span=span, streams=stream_ranges.with_current(self.streams, (), span.end, batch))
 
     def without_region(self, number: int, batch: WriteBatch) -> ChangeReaders:
         """After a region was cut off."""
@@ -217,6 +220,7 @@ class ChangeReaders:
             self.streams,
             self.cut_off | {number},
             self.span,
+            tuple(each for each in self.listed if each.name != name),
         )
 
     def read(self, command: ReadCommand, batch: WriteBatch) -> ChangeReaders:
@@ -241,21 +245,19 @@ class ChangeReaders:
 def load_readers(store: Store, table: Table | None) -> ChangeReaders:
     """The applied state's readers; `table` is the schema."""
     streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
-    if table is None or not (reader_names(table) or streams or any(span)):
+    if table is None or not (table_readers(table) or streams or any(span)):
         return NO_READERS
     numbers = [replica.number for replica in readers_of(table)]
     cut_off = frozenset(number for number in numbers if store.meta(_CUT + b"%d" % number) is not None)
-    gone = {region_reader(number) for number in cut_off}
-    gone_fills = {region_fill(number) for number in cut_off}
-    positions = {
-        name: _POSITION.unpack(_present(store.meta(_READER + name)))[0]
-        for name in reader_names(table)
-        if name not in gone
-    }
-    fills = {
-        fill: _decode_fill(_present(store.meta(_fill_name(fill)))) for fill in fill_ids(table) if fill not in gone_fills
-    }
-    return ChangeReaders(positions, fills, streams, cut_off, span)
+    listed = _with_cursors(table_readers(table, cut_off))
+    positions = {each.name: _POSITION.unpack(_present(store.meta(_READER + each.name)))[0] for each in listed}
+    fills = {id_: _decode_fill(_present(store.meta(_fill_name(id_)))) for _, _, id_ in listed if id_ is not None}
+    return ChangeReaders(positions, fills, streams, cut_off, span, listed)
+
+
+def _with_cursors(readers: list[TableReader]) -> tuple[TableReader, ...]:
+    """A stream has a range instead, which outlives its place in the list."""
+    return tuple(each for each in readers if each.kind != STREAM)
 
 
 NO_READERS: Final = ChangeReaders(MappingProxyType({}), MappingProxyType({}), MappingProxyType({}))

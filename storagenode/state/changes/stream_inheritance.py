@@ -16,6 +16,6 @@ def inherit_stream(batch: WriteBatch, position: int, wall_ms: int) -> None:
         if name.startswith((stream_ranges.STREAM, stream_shards.SHARD_ROW, stream_shards.NEWEST_ROW)):
             batch.meta[name] = None
     if stream is not None:
-        stream_ranges.with_current({}, stream.label, position, batch)
+        stream_ranges.with_current({}, [stream.label], position, batch)
         opened = max(wall_ms, (closed or stream.enabled_ms) + 1)  # a child's id sorts after its parent's on any clock
         stream_shards.open_shard(stream.label, opened, closed, position, batch)

@@ -7,7 +7,7 @@ trimmed, even after its end. Then the partition forgets the stream.
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
 
@@ -45,14 +45,14 @@ def stream_reader(label: str) -> bytes:
     return STREAM + label.encode()
 
 
-def with_current(ranges: StreamRanges, current: str, position: int, batch: WriteBatch) -> StreamRanges:
-    """After the entry at `position`, which leaves only the stream labelled `current` open, or none if that is empty."""
+def with_current(ranges: StreamRanges, current: Collection[str], position: int, batch: WriteBatch) -> StreamRanges:
+    """After the entry at `position`, which leaves only the streams with the labels `current` open."""
     changed = dict(ranges)
     for label, known in ranges.items():
-        if label != current and not known.end:
+        if label not in current and not known.end:
             changed[label] = known._replace(end=position)
-    if current and current not in ranges:
-        changed[current] = StreamRange(position, 0, position)
+    for label in current:
+        changed.setdefault(label, StreamRange(position, 0, position))
     return _written(ranges, changed, batch)
 
 
