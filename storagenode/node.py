@@ -284,7 +284,9 @@ class StorageNode:
         self.calls = RequestExecutor(self.transport, PushedCatalog(topology), clock, settings.cluster_id)
         self.snapshots = Snapshots(parts, is_busy)
         self.upkeep = NodeUpkeep(parts, self.snapshots, self.calls, lambda: self.requests)
-        self.feeds = Feeds(settings, clock, self.replicas.__iter__, topology, self.calls, self.report_soon, is_busy)
+        self.feeds = Feeds(
+            settings, clock, self.replicas.__iter__, topology, self.calls, self.report_soon, is_busy, self._lacks_space
+        )
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
         self._loops += [
             *self.snapshots.loops,
@@ -369,6 +371,9 @@ class StorageNode:
         self._loops.append(pressure.run)
 
     # --- state ---
+
+    def _lacks_space(self, hosted: HostedReplica) -> bool:
+        return self.space.is_low or not self.peers.short_nodes.isdisjoint(hosted.nodes.values())
 
     @property
     def short_of_space(self) -> bool:

@@ -31,7 +31,7 @@ TABLES_MAX = 2_500
 ADOPTED_ID_GAP = 1_000_000
 """Ids jump by this much on adoption, to skip any that were assigned after the copy was taken."""
 
-_SCHEMA_MEMBERS = ("attribute_types", "keys", "local_indexes", "streams", "ttl_attribute", "loading")
+_SCHEMA_MEMBERS = ("attribute_types", "keys", "local_indexes", "stored_streams", "ttl_attribute", "loading")
 
 
 @dataclass(frozen=True)

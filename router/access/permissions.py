@@ -33,6 +33,7 @@ RETURN_VALUES = "dynamodb:returnvalues"
 RETURN_CONSUMED_CAPACITY = "dynamodb:returnconsumedcapacity"
 ENCLOSING_OPERATION = "dynamodb:enclosingoperation"
 FULL_TABLE_SCAN = "dynamodb:fulltablescan"
+KINESIS_ACTIONS = ("kinesis:DescribeStream", "kinesis:PutRecords")
 
 
 class AccessRequest(NamedTuple):
@@ -206,6 +207,14 @@ def on_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acces
     name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("GlobalTableName")
     resource, table = (arns.table(name), table_name(name)) if isinstance(name, str) else ("*", "")
     yield AccessRequest(f"dynamodb:{operation}", resource, table)
+
+
+def on_kinesis_destination(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The table, and the stream. That is reached by its name alone, so it has the cluster's account in policies."""
+    yield from on_table(operation, body, arns)
+    stream = f"arn:aws:kinesis:{arns.region}:{arns.account_id}:stream/{body['StreamArn'].rpartition('/')[2]}"
+    for action in KINESIS_ACTIONS:
+        yield AccessRequest(action, stream)
 
 
 def on_resource(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:

@@ -11,10 +11,11 @@ import msgspec
 from google.protobuf.message import Message
 from msgspec.structs import replace
 
+from trizone.cluster import ledger
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
-from trizone.cluster.catalog.splits import SPLIT_JOB, SPLIT_METHOD, shown_name
+from trizone.cluster.catalog.splits import INTERNAL_NAME, SPLIT_JOB, SPLIT_METHOD, shown_name
 from trizone.cluster.catalog.throttling import DEFAULT_POLICY, POLICIES, POLICY_ID, policy_of
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient, InDoubtError, NoLeaderError, Reply, raise_for_error
@@ -24,7 +25,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.errors import unavailable, validation
-from trizone.dynamo.table import encode_table
+from trizone.dynamo.table import Table, encode_table
 from trizone.dynamo.throughput_limits import Mode
 from trizone.router.admin.split_keys import cut_at
 
@@ -138,8 +139,9 @@ class SplitPartition(AdminCommand[str], frozen=True):
     async def run(self, admin: AdminConnection) -> str:
         """Raises ApiError."""
         topology = await admin.topology()
-        tables = {shown_name(topology, record.table): record.table for record in topology.tables.values()}
-        if (table := tables.get(self.table)) is None:
+        tables = {shown_name(topology, each.table): each.table for each in topology.tables.values()}
+        tables.pop(INTERNAL_NAME, None)
+        if (table := _internal_table(topology, self.table, self.partition) or tables.get(self.table)) is None:
             meant = suggestion(closest(self.table, tables))
             raise validation(f"There is no table or global index {self.table}.{meant}")
         request = admin_pb2.SplitRequest(
@@ -151,6 +153,15 @@ class SplitPartition(AdminCommand[str], frozen=True):
         )
         raise_for_error(await admin.call(SPLIT_METHOD, request, admin_pb2.RecordReply))
         return request.job
+
+
+def _internal_table(topology: Topology, name: str, partition_id: int) -> Table | None:
+    """Internal tables share one name. It means the ledger, unless the partition is another's."""
+    if name != INTERNAL_NAME:
+        return None
+    partition = topology.partition(partition_id)
+    owner = None if partition is None else topology.table(partition.table)
+    return owner if owner is not None and owner.internal else topology.internal_table(ledger.PURPOSE)
 
 
 class ReadJob(AdminCommand[Job], frozen=True):

@@ -13,6 +13,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, policy_of
 from trizone.dynamo.wildcards import glob, variables
+from trizone.router.access.permissions import KINESIS_ACTIONS
 from trizone.router.apis.registry import APIS
 
 WARNINGS_MAX = 10
@@ -26,7 +27,7 @@ CONDITION_KEYS = {
         "lambda:FunctionArn",
     )
 }
-_S3_ACTIONS = ("s3:GetObject", "s3:PutObject")
+_OTHER_ACTIONS = ("s3:GetObject", "s3:PutObject", *KINESIS_ACTIONS)
 
 
 def policy_warnings(
@@ -50,7 +51,8 @@ def policy_warnings(
 
 def _scope(statement: Statement, account_id: str, regions: Collection[str]) -> Iterator[str]:
     for resource in statement.resources.texts:
-        service = next((api.signing_name for api in APIS if resource.split(":")[2:3] == [api.signing_name]), "dynamodb")
+        services = ("kinesis", *(api.signing_name for api in APIS))
+        service = next((name for name in services if resource.split(":")[2:3] == [name]), "dynamodb")
         if not resource.startswith("arn:aws:s3:::") and (reason := _mismatch(resource, service, regions, account_id)):
             yield f"the resource {resource!r} never matches: {reason}."
     principals = list(statement.principals or ())
@@ -81,7 +83,7 @@ def _names(statement: Statement) -> Iterator[str]:
         name = action.removeprefix("dynamodb:")
         if name in _judged_as():
             yield f"the action {action!r} never matches: that operation needs {', '.join(_judged_as()[name])}."
-        elif not any(glob(action).matches(known.lower()) for known in (*_actions().values(), *_S3_ACTIONS)):
+        elif not any(glob(action).matches(known.lower()) for known in (*_actions().values(), *_OTHER_ACTIONS)):
             yield f"the action {action!r} is unknown and never matches.{_meant(name, _actions())}"
     for condition in statement.conditions:
         for key in (condition.key, *(name for wanted in condition.wanted for name in variables(wanted))):

@@ -29,12 +29,13 @@ class ListedShard(NamedTuple):
 
 class ShardPage(NamedTuple):
     """`next` is None at the end of a closed shard. `at_head`: no record follows yet. `trimmed`: the wanted position has
-    expired, so the records are the oldest ones left."""
+    expired, so the records are the oldest ones left. `lacks_start`: the same for a read from the horizon."""
 
     records: Sequence[storage_pb2.StreamRecord]
     next: RecordPosition | None
     at_head: bool = True
     trimmed: bool = False
+    lacks_start: bool = False
 
 
 EXPIRED = ShardPage((), None, trimmed=True)
@@ -108,7 +109,8 @@ async def read_shard(
         return EXPIRED
     goes_on = reply.known and not 0 < reply.end <= reply.next_position
     following = RecordPosition(reply.next_position, reply.next_number) if goes_on else None
-    return ShardPage(reply.records, following, reply.next_position > reply.applied, 0 < place.position <= reply.trimmed)
+    trimmed, lacks_start = 0 < place.position <= reply.trimmed, not place.position and reply.first < reply.trimmed
+    return ShardPage(reply.records, following, reply.next_position > reply.applied, trimmed, lacks_start)
 
 
 def _listed(reply: storage_pb2.StreamReply) -> Sequence[storage_pb2.StreamShard]:

@@ -8,7 +8,7 @@ import msgspec
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.errors import validation
 from trizone.dynamo.table import DISABLED_STREAM_SECONDS, StreamView, Table, TableStream, label_at
 from trizone.router.tables.table_checks import INVALID
 
@@ -55,14 +55,6 @@ def with_dated_shards(table: Table, before: Table | None, topology: Topology) ->
         return table
     dated = msgspec.structs.replace(stream, dated_shards=True)
     return msgspec.structs.replace(table, streams=(*table.streams[:-1], dated))
-
-
-def no_kinesis_destination(operation: str) -> ApiError:
-    """The error for a DISABLE or UPDATE of a Kinesis destination that is not active. It does say "enable"."""
-    return validation(
-        "Table is not in a valid state to enable Kinesis Streaming Destination: "
-        f"KinesisStreamingDestination must be ACTIVE to perform {operation} operation."
-    )
 
 
 def is_readable(stream: TableStream, now: float) -> bool:

@@ -26,7 +26,7 @@ from trizone.router.triggers.progress_table import ProgressTable
 SHARDS_MAX: Final = 1_000_000
 SHARDS_CACHED: Final = 10_000
 
-_SERVICE_IDENTITY: Final = {"type": "Service", "principalId": "dynamodb.amazonaws.com"}
+SERVICE_IDENTITY: Final = {"type": "Service", "principalId": "dynamodb.amazonaws.com"}
 
 
 class TriggerFaults(Protocol):
@@ -44,6 +44,9 @@ class TriggerFaults(Protocol):
 class MappingHost:
     """A `Host` for the mapping with this id. A subclass may find the mapping and its stream elsewhere."""
 
+    starts_at_creation = False
+    """The stream began with the mapping, so even the records that expire before the first read are a loss."""
+
     def __init__(self, context: RequestContext, mapping_id: str, faults: TriggerFaults | None = None) -> None:
         self.context, self.id, self._faults = context, mapping_id, faults
         self.rows = ProgressTable(context, mapping_id)
@@ -55,7 +58,7 @@ class MappingHost:
         """The mapping in this router's catalog."""
         return MAPPINGS.get(self.context.catalog.topology.records, self.id)
 
-    async def stream(self, mapping: EventSourceMapping) -> tuple[Table, TableStream]:
+    async def stream(self, mapping: EventSourceMapping, /) -> tuple[Table, TableStream]:
         """What the mapping reads. Raises ApiError."""
         return await find_stream(mapping.stream_arn, self.context)
 
@@ -66,7 +69,7 @@ class MappingHost:
         shown = shown_record(record, stream, partition, self.context.region)
         shown["eventSourceARN"] = mapping.stream_arn
         if record.by_service:
-            shown["userIdentity"] = _SERVICE_IDENTITY
+            shown["userIdentity"] = SERVICE_IDENTITY
         return shown
 
     # --- Host ---
@@ -96,7 +99,8 @@ class MappingHost:
         ]
         faulty = self._faults is not None and self._faults.affects(mapping.table_name)
         following = FINISHED if page.next is None else sequence_number(page.next)
-        return Page(records, following, page.at_head, page.trimmed, faulty)
+        trimmed = page.trimmed or (page.lacks_start and self.starts_at_creation)
+        return Page(records, following, page.at_head, trimmed, faulty)
 
     async def wait(self, shard: str, position: str, seconds: float) -> bool:
         """As `Host.wait`."""

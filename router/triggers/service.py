@@ -61,12 +61,29 @@ class RouterTriggers:
             from trizone.router.triggers.invoke import InvokeSink
 
             self.deliver(lambda: InvokeSink(self._settings, self._requests.clock))
+        if self._settings.kinesis_endpoint:
+            self._deliver_to_kinesis()
 
     def deliver(self, sink: Callable[[], Sink]) -> None:
         """Run the mappings that are not local, each with a new `sink`."""
         from trizone.router.triggers.runner import ConsumerRunner
 
         runner = ConsumerRunner(self._settings.name, self.context, _remote_ids, lambda id_: (self.host(id_), sink()))
+        self.runners.append(runner)
+        runner.start()
+
+    def _deliver_to_kinesis(self) -> None:
+        from trizone.router.triggers.kinesis import KinesisHost, KinesisSink, destination_labels
+        from trizone.router.triggers.kinesis_client import KinesisClient
+        from trizone.router.triggers.runner import ConsumerRunner
+
+        context = self.context
+        runner = ConsumerRunner(
+            self._settings.name,
+            context,
+            destination_labels,
+            lambda id_: (KinesisHost(context, id_), KinesisSink(KinesisClient(self._settings, context.clock))),
+        )
         self.runners.append(runner)
         runner.start()
 

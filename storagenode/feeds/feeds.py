@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
+from functools import partial
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.executor import Executor
@@ -14,7 +15,7 @@ from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.feeds.regions import Regions
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
-from trizone.storagenode.feeds.stream_trimming import StreamTrimming
+from trizone.storagenode.feeds.stream_trimming import open_trimming
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import STREAM
 
@@ -31,11 +32,13 @@ class Feeds:
         requests: Executor,
         report: Callable[[], None],
         is_busy: Callable[[], bool] = lambda: False,
+        is_low_on_space: Callable[[HostedReplica], bool] = lambda _: False,
     ) -> None:
         self.loop = ReaderLoop(clock, replicas, requests, report, is_busy)
         self.indexes = Propagation(self.loop, clock, requests)
         self.regions = Regions(self.loop, clock, settings.region_retention)
-        self.loop.register(STREAM, Consumer(StreamTrimming, retention=settings.stream_retention))
+        trimming = partial(open_trimming, clock, is_low_on_space)
+        self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self._rollover = ShardRollover(
             clock, replicas, topology, settings.stream_shard_seconds, settings.stream_retention
         )

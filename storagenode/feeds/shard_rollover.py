@@ -69,7 +69,7 @@ class ShardRollover:
 
     def _check(self, hosted: HostedReplica) -> None:
         schema, now = hosted.partition.applied_schema, self._clock.wall()
-        for stream in schema.streams if schema is not None else ():
+        for stream in schema.stored_streams if schema is not None else ():
             known = hosted.partition.readers.streams.get(stream.label)
             if known and (command := due(hosted.store, stream, known, now, self._lifetime, self._retention)):
                 hosted.propose(encode_shards(command))

@@ -2,10 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Final
+
+from trizone.cluster.runtime.clock import Clock
+from trizone.dynamo.table import KINESIS_LABEL
 from trizone.storagenode.feeds.feed import Feed
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.changes.readers import Reader
 from trizone.storagenode.state.changes.stream_shards import newest_shard
 from trizone.storagenode.state.changes.streams import stream_of, trimmed_before
 from trizone.storagenode.state.commands.indexes import encode_read
+
+LOW_SPACE_RETENTION_SECONDS: Final = 60.0
+"""Of a Kinesis destination's stream while a disk is nearly full. Nobody was promised to read it later."""
 
 
 class StreamTrimming(Feed):
@@ -27,3 +37,29 @@ class StreamTrimming(Feed):
         return (
             stream is not None and stream.disabled * 1000 > before_ms and bool(newest_shard(self.hosted.store, label))
         )
+
+
+class DestinationTrimming(StreamTrimming):
+    """Trims the stream of a Kinesis destination, early if `is_low_on_space` says so of the partition."""
+
+    def __init__(
+        self, hosted: HostedReplica, reader: Reader, clock: Clock, is_low_on_space: Callable[[HostedReplica], bool]
+    ) -> None:
+        super().__init__(hosted, reader)
+        self._clock = clock
+        self._is_low_on_space = is_low_on_space
+
+    def expire(self, before_ms: int) -> bytes | None:
+        """As for any stream, with a shorter retention on a nearly full disk."""
+        if self._is_low_on_space(self.hosted):
+            before_ms = max(before_ms, int((self._clock.wall() - LOW_SPACE_RETENTION_SECONDS) * 1000))
+        return super().expire(before_ms)
+
+
+def open_trimming(
+    clock: Clock, is_low_on_space: Callable[[HostedReplica], bool], hosted: HostedReplica, reader: Reader
+) -> StreamTrimming:
+    """The feed for a stream of either kind."""
+    if reader.id.startswith(KINESIS_LABEL):
+        return DestinationTrimming(hosted, reader, clock, is_low_on_space)
+    return StreamTrimming(hosted, reader)

@@ -25,7 +25,7 @@ SWEEP_SECONDS: Final = 0.5
 
 
 @dataclass(slots=True, frozen=True)
-class _Wait:
+class _HeldRead:
     hosted: HostedReplica
     timer: asyncio.TimerHandle
 
@@ -41,7 +41,7 @@ class StreamWaits:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._waits: dict[Responder, _Wait] = {}
+        self._waits: dict[Responder, _HeldRead] = {}
         self._sweeper: asyncio.TimerHandle | None = None
 
     def __len__(self) -> int:
@@ -52,7 +52,7 @@ class StreamWaits:
         request, loop = responder.request, asyncio.get_running_loop()
         longest = WAIT_SECONDS_MAX if len(self._waits) < WAITS_MAX else CROWDED_WAIT_SECONDS
         seconds = min(longest, request.read_stream.wait_ms / 1000, request.deadline_ms / 2000 or longest)
-        self._waits[responder] = _Wait(hosted, loop.call_later(seconds, partial(self._look, responder, is_over=True)))
+        self._waits[responder] = _HeldRead(hosted, loop.call_later(seconds, partial(self._look, responder, is_over=True)))
         self._watch(hosted, responder)
         if self._sweeper is None:
             self._sweeper = loop.call_later(SWEEP_SECONDS, self._sweep)

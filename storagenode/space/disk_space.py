@@ -49,10 +49,14 @@ class DiskSpace:
         """The size of the stores of dropped replicas."""
         return self._stores.trash_bytes
 
+    @property
+    def is_low(self) -> bool:
+        """Whether the disk is short of space, or will be soon."""
+        return self.short or self.free - self._settings.disk_reserve_bytes < AMPLE_BYTES
+
     def is_ample(self) -> bool:
         """Whether the disk is far from full, and has the largest ballast in case another program fills it at once."""
-        spare = self.free - self._settings.disk_reserve_bytes
-        return not self.short and spare >= AMPLE_BYTES and self.ballast.held >= NODE_BALLAST_BYTES_MAX
+        return not self.is_low and self.ballast.held >= NODE_BALLAST_BYTES_MAX
 
     def measure(self, *, log_is_short: bool) -> None:
         """Update `free` and `short`, and log a change of `short`."""

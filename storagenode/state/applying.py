@@ -119,7 +119,7 @@ class WriteBatchBuilder:
             case commands.SchemaCommand():
                 first = self.schema is None and self._store.meta(SCHEMA) is None
                 self.schema = decode_table(command.definition)
-                self.readers = self.readers.with_schema(self.schema, position, self.batch, first=first)
+                self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=first))
                 self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=first)
                 self.local = local_indexes_of(self.schema)
                 self._is_global = is_global(self.schema)
@@ -201,14 +201,16 @@ class WriteBatchBuilder:
                 self._stamp = max(self._stamp, stamp)
                 self.sources[command.source] = command.position
             case ReadCommand():
-                streams = self.readers.streams
-                self.readers = self.readers.read(command, self.batch)
-                for label in streams.keys() - self.readers.streams.keys():
-                    stream_shards.remove_all(label, self._store, self.batch)
+                self._set_readers(self.readers.read(command, self.batch))
             case TouchCommand():
                 self.readers = self.readers.touched(command, position, self.batch)
                 if command.keys and self.readers.follows:
                     self._changes.append((position, partial(encode_touch, command.index, command.keys)))
+
+    def _set_readers(self, readers: ChangeReaders) -> None:
+        for label in self.readers.streams.keys() - readers.streams.keys():
+            stream_shards.remove_all(label, self._store, self.batch)
+        self.readers = readers
 
     def _add_change_rows(self) -> None:
         """A follower often applies a change together with the checkpoint that passes it. That one needs no row."""

@@ -174,6 +174,7 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         resource_policy="",
         policy_revision=0,
         stream_attachments={},
+        destinations=(),
         recovery_days=0,
         throttling="",
         insights={},

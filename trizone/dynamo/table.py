@@ -85,6 +85,21 @@ def label_at(time: float) -> str:
     return datetime.fromtimestamp(time, UTC).isoformat(timespec="milliseconds").removesuffix("+00:00")
 
 
+Precision = Literal["", "MILLISECOND", "MICROSECOND"]
+KINESIS_LABEL = "kinesis-"
+"""Begins the label of a Kinesis destination's stream."""
+
+
+class KinesisDestination(Base, frozen=True):
+    """A table's Kinesis destination. While it is active, nodes keep its changes in a `stream` that no client sees."""
+
+    stream_arn: str
+    status: Literal["ACTIVE", "DISABLED", "ENABLE_FAILED"]
+    precision: Precision = ""
+    description: str = ""
+    stream: TableStream | None = None
+
+
 class Attachments(Base, frozen=True):
     """The tags and the resource policy of a table or stream."""
 
@@ -181,6 +196,8 @@ class Table(Base, frozen=True):
     global_indexes: tuple[Index, ...] = ()
     streams: tuple[TableStream, ...] = ()
     """Oldest first; only the last one may be enabled."""
+    destinations: tuple[KinesisDestination, ...] = ()
+    """Oldest first; only the last one may be active."""
     ttl_attribute: str = ""
     """The attribute that says when an item expires; empty: none does."""
     ttl_changed: float = 0.0  # seconds since the epoch; 0: never
@@ -225,6 +242,22 @@ class Table(Base, frozen=True):
     def stream(self) -> TableStream | None:
         """The stream that is enabled."""
         return self.streams[-1] if self.streams and not self.streams[-1].disabled else None
+
+    @property
+    def destination(self) -> KinesisDestination | None:
+        """The Kinesis destination that is active."""
+        return self.destinations[-1] if self.destinations and self.destinations[-1].stream else None
+
+    @property
+    def stored_streams(self) -> tuple[TableStream, ...]:
+        """The streams that storage nodes keep: the table's own, and that of its Kinesis destination."""
+        hidden = self.destinations[-1].stream if self.destinations else None
+        return self.streams if hidden is None else (*self.streams, hidden)
+
+    @property
+    def open_streams(self) -> list[TableStream]:
+        """The stored streams that get new changes."""
+        return [stream for stream in self.stored_streams if not stream.disabled]
 
     @property
     def paging_attributes(self) -> tuple[str, ...]:

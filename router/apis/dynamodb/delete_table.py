@@ -6,7 +6,7 @@ from typing import Any
 
 import orjson
 
-from trizone.dynamo.errors import validation
+from trizone.dynamo.errors import table_not_found, validation
 from trizone.router.apis.dynamodb.describe_table import counts
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
@@ -28,6 +28,12 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 "Resource cannot be deleted as it is currently protected against deletion. "
                 "Disable deletion protection first."
             )
+        if table.destination is not None:
+            from trizone.router.triggers.kinesis_destinations import drain
+
+            await drain(table, context)
+            if (await find_table(table.name, context)).id != table.id:
+                raise table_not_found(table.name)
         items, size, _ = await counts(table, context)
         now = context.clock.wall()
         if others(table):  # the replicator tells the other regions, and then drops it

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
+import orjson
+
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.tables.stream_definitions import no_kinesis_destination
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.triggers.kinesis_destinations import disable
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """DynamoDB's error for a destination that was never enabled, which none can be."""
+    """Unlike Enable's, the answer has no configuration (AWS's fidelity tests)."""
 
     async def run() -> bytes:
-        await find_table(body["TableName"], context)
-        raise no_kinesis_destination("DISABLE")
+        table = await disable(body["TableName"], body["StreamArn"], context)
+        return orjson.dumps({"TableName": table.name, "StreamArn": body["StreamArn"], "DestinationStatus": "DISABLING"})
 
     return Work(run)

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 from typing import Any
 
+import orjson
+
+from trizone.dynamo.table import Precision
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
-from trizone.router.tables.stream_definitions import no_kinesis_destination
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.triggers.kinesis_destinations import PRECISION, update
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """DynamoDB's error for a destination that was never enabled, which none can be."""
+    """Change the precision of the records' times."""
+    arn, configuration = body["StreamArn"], body.get("UpdateKinesisStreamingConfiguration") or {}
 
     async def run() -> bytes:
-        await find_table(body["TableName"], context)
-        raise no_kinesis_destination("UPDATE")
+        precision: Precision = configuration.get(PRECISION) or ""
+        table = await update(body["TableName"], arn, precision, context)
+        answer = {"TableName": table.name, "StreamArn": arn, "DestinationStatus": "UPDATING"}
+        return orjson.dumps(answer | {"UpdateKinesisStreamingConfiguration": {PRECISION: precision}})
 
     return Work(run)

@@ -75,7 +75,7 @@ def table_readers(table: Table, cut_off: Collection[int] = ()) -> list[TableRead
         *(TableReader(INDEX, str(index.table), index.table) for index in table.global_indexes),
         *(TableReader(REGION, str(number), region_fill(number)) for number in regions),
         *([TableReader(ARCHIVE, "0")] if table.archived else []),
-        *([TableReader(STREAM, table.stream.label)] if table.stream else []),
+        *(TableReader(STREAM, stream.label) for stream in table.open_streams),
     ]
 
 
@@ -198,7 +198,8 @@ class ChangeReaders:
         for number in self.cut_off - cut_off:
             batch.meta[_CUT + b"%d" % number] = None
         current = [each.id for each in readers if each.kind == STREAM and not self.span.end]
-        streams = stream_ranges.with_current(self.streams, current, position, batch)
+        streams = stream_ranges.without_ended_destinations(self.streams, table, batch)
+        streams = stream_ranges.with_current(streams, current, position, batch)
         return ChangeReaders(positions, fills, streams, cut_off, self.span, listed)
 
     def sealed(self, lineage: Lineage, batch: WriteBatch) -> ChangeReaders:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
 
+from trizone.dynamo.table import KINESIS_LABEL, Table
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -54,6 +55,13 @@ def with_current(ranges: StreamRanges, current: Collection[str], position: int, 
     for label in current:
         changed.setdefault(label, StreamRange(position, 0, position))
     return _written(ranges, changed, batch)
+
+
+def without_ended_destinations(ranges: StreamRanges, table: Table, batch: WriteBatch) -> StreamRanges:
+    """Forget the streams of Kinesis destinations that the schema lacks. Nobody can read them any more."""
+    stored = {stream.label for stream in table.stored_streams}
+    kept = {label: known for label, known in ranges.items() if label in stored or not label.startswith(KINESIS_LABEL)}
+    return _written(ranges, kept, batch)
 
 
 def trimmed(ranges: StreamRanges, positions: Mapping[bytes, int], batch: WriteBatch) -> StreamRanges:

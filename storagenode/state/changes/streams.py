@@ -132,7 +132,7 @@ def has_changes(store: Store, low: int, high: int) -> bool:
 
 def stream_of(table: Table, label: str) -> TableStream | None:
     """The table's stream of this label."""
-    return next((stream for stream in table.streams if stream.label == label), None)
+    return next((stream for stream in table.stored_streams if stream.label == label), None)
 
 
 def _first_change(store: Store, low: int, high: int) -> tuple[int, int] | None:

@@ -150,7 +150,7 @@ def test_a_program_can_read_every_setting_of_a_plain_table(east, scaling, table)
     refused("Table: missing not found", east.describe_kinesis_streaming_destination, TableName="missing")
     destination = {"TableName": table, "StreamArn": "arn:aws:kinesis:us-east-1:000000000000:stream/orders"}
     refused("ACTIVE to perform DISABLE", east.disable_kinesis_streaming_destination, **destination)
-    refused("ACTIVE to perform UPDATE", east.update_kinesis_streaming_destination, **destination)
+    refused("only allowed in ACTIVE state", east.update_kinesis_streaming_destination, **destination)
     assert scaling.describe_scheduled_actions(**target(table))["ScheduledActions"] == []
     refused("No scalable target", scaling.delete_scheduled_action, **target(table), ScheduledActionName="nightly")
     scaling.register_scalable_target(**target(table), **BOUNDS)

@@ -63,8 +63,10 @@ def test_watching_needs_credentials_where_requests_do(monkeypatch, capsys):
 def test_an_unsupported_operation_is_logged_once_and_counted_by_name(caplog):
     with ThreadedServices() as cluster:
         for _ in range(3):
-            failure(cluster.client.enable_kinesis_streaming_destination, TableName="orders", StreamArn="a" * 37)
+            failure(
+                cluster.client.search_vectors, TableName="orders", IndexName="near", SearchVector=[{"N": "1"}], TopK=1
+            )
         samples = [sample for family in cluster.services.router.requests.collect() for sample in family.samples]
-    labels = {"operation": "EnableKinesisStreamingDestination", "status": "400", "error": "UnknownOperationException"}
+    labels = {"operation": "SearchVectors", "status": "400", "error": "UnknownOperationException"}
     assert [sample.value for sample in samples if sample.labels == labels] == [3]
-    assert sum("EnableKinesisStreamingDestination" in message for message in caplog.messages) == 1
+    assert sum("SearchVectors" in message for message in caplog.messages) == 1

@@ -161,9 +161,9 @@ def test_a12_an_operation_that_does_not_exist(target: str) -> None:
 
 
 def test_a12_an_operation_that_is_not_built_yet() -> None:
-    answer = Front(empty).send(target="DynamoDB_20120810.EnableKinesisStreamingDestination")
+    answer = Front(empty).send(target="DynamoDB_20120810.SearchVectors")
     assert answer.json["__type"] == "com.amazon.coral.service#UnknownOperationException"
-    assert "EnableKinesisStreamingDestination" in answer.json["message"]
+    assert "SearchVectors" in answer.json["message"]
 
 
 def test_a12_a_request_without_target() -> None:

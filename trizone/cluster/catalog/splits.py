@@ -19,7 +19,7 @@ SPLIT_JOB: Final = "split"
 SPLIT_METHOD: Final = "Admin/Split"
 DELETED_MARK: Final = " (deleted)"
 INTERNAL_NAME: Final = "(internal)"
-"""What commands call the transaction ledger."""
+"""What commands call the transaction ledger and the table of the triggers' progress."""
 
 
 class SplitDetail(msgspec.Struct, frozen=True, omit_defaults=True):

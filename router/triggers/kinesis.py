@@ -1,0 +1,180 @@
+"""Delivers a table's changes to its Kinesis destination: the consumer's host and sink."""
+
+from __future__ import annotations
+
+import logging
+from base64 import b64encode
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+from uuid import UUID
+
+import orjson
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import resource_not_found
+from trizone.dynamo.table import KINESIS_LABEL, KinesisDestination, Table, TableStream
+from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Record, Returned, batches
+from trizone.dynamo.triggers.failures import Failure
+from trizone.dynamo.triggers.mappings import EventSourceMapping
+from trizone.router.context import RequestContext
+from trizone.router.streams.identifiers import stream_arn
+from trizone.router.streams.records import shown_record
+from trizone.router.triggers.host import SERVICE_IDENTITY, MappingHost
+from trizone.router.triggers.kinesis_client import KinesisClient, KinesisError, stream_name
+
+RECORDS_MAX: Final = 500
+RECORD_BYTES_MAX: Final = (1 << 20) - 8
+REQUEST_BYTES_MAX: Final = 5_000_000
+"""The limits of PutRecords, less the partition keys."""
+
+_log = logging.getLogger(__name__)
+
+
+def new_label(table: Table, random: bytes) -> str:
+    """The label of a destination's stream. It is also the id of its mapping."""
+    return f"{KINESIS_LABEL}{table.id}-{random.hex()}"
+
+
+def destination_labels(topology: Topology) -> Iterator[str]:
+    """Of all active destinations."""
+    destinations = (record.table.destination for record in topology.tables.values() if record.table.destinations)
+    return (each.stream.label for each in destinations if each is not None and each.stream is not None)
+
+
+class KinesisHost(MappingHost):
+    """Presents the destination whose stream has this label as a mapping. Its function is the Kinesis stream."""
+
+    starts_at_creation = True
+
+    def __init__(self, context: RequestContext, label: str) -> None:
+        super().__init__(context, label)
+        self._table_id = int(label.removeprefix(KINESIS_LABEL).partition("-")[0])
+        self._precision = ""
+
+    def current(self) -> EventSourceMapping | None:
+        """Bisecting finds a record that Kinesis refuses for good, which is then given up."""
+        if (found := self._find()) is None:
+            return None
+        table, destination, stream = found
+        arn = stream_arn(table, stream, self.context.region, self.context.account_id)
+        return EventSourceMapping(
+            self.id, arn, destination.stream_arn, "TRIM_HORIZON", batch_size=RECORDS_MAX, retries_max=0, bisect=True
+        )
+
+    async def stream(self, _mapping: EventSourceMapping, /) -> tuple[Table, TableStream]:
+        """The hidden stream. Raises ApiError."""
+        if (found := self._find()) is None:
+            raise resource_not_found("The Kinesis destination is not active")
+        table, destination, stream = found
+        self._precision = destination.precision
+        return table, stream
+
+    def shown(
+        self, record: storage_pb2.StreamRecord, mapping: EventSourceMapping, stream: TableStream, partition: int
+    ) -> dict[str, Any]:
+        """The record as DynamoDB writes it to Kinesis."""
+        shown, precision = shown_record(record, stream, partition, self.context.region), self._precision
+        images = {"Keys": record.keys, "NewImage": record.new_image, "OldImage": record.old_image}
+        return {
+            "awsRegion": self.context.region,
+            "eventID": str(UUID(shown["eventID"], version=4)),
+            "eventName": shown["eventName"],
+            "userIdentity": SERVICE_IDENTITY if record.by_service else None,
+            "recordFormat": "application/json",
+            "tableName": mapping.table_name,
+            "dynamodb": {
+                "ApproximateCreationDateTime": record.time_ms * (1000 if precision == "MICROSECOND" else 1),
+                **{name: _image(image) for name, image in images.items() if image},
+                "SizeBytes": record.size,
+                "ApproximateCreationDateTimePrecision": precision or "MILLISECOND",
+            },
+            "eventSource": shown["eventSource"],
+        }
+
+    async def mapping(self, known: EventSourceMapping | None) -> EventSourceMapping | None:
+        """Also deletes the progress of a destination that has ended, however its table went."""
+        if (mapping := await super().mapping(known)) is None:
+            await self.rows.delete()
+        return mapping
+
+    async def add_failure(self, failure: Failure) -> None:
+        """Also logs the loss."""
+        await super().add_failure(failure)
+        if (mapping := self.current()) is not None:
+            _log.error("changes of table %s will not reach Kinesis: %s", mapping.table_name, failure.error)
+
+    def _find(self) -> tuple[Table, KinesisDestination, TableStream] | None:
+        table = self.context.catalog.topology.table(self._table_id)
+        if table is None or (destination := table.destination) is None or (stream := destination.stream) is None:
+            return None
+        return (table, destination, stream) if stream.label == self.id else None
+
+
+def _image(item: bytes) -> object:
+    if b'"B":' not in item and b'"BS":' not in item:
+        return orjson.Fragment(item)
+    return _encoded_again({"M": orjson.loads(item)})["M"]
+
+
+def _encoded_again(value: dict[str, Any]) -> dict[str, Any]:
+    """DynamoDB encodes binary values in base64 twice (awslabs/amazon-kinesis-client#959)."""
+    ((kind, content),) = value.items()
+    match kind:
+        case "B":
+            return {kind: b64encode(content.encode()).decode()}
+        case "BS":
+            return {kind: [b64encode(each.encode()).decode() for each in content]}
+        case "L":
+            return {kind: [_encoded_again(each) for each in content]}
+        case "M":
+            return {kind: {name: _encoded_again(each) for name, each in content.items()}}
+    return value
+
+
+class KinesisSink:
+    """Sends one destination's batches.
+
+    After a partial failure it sends only the failed records again, and those of the same items that followed them. So
+    the last record of an item in Kinesis is its newest.
+    """
+
+    def __init__(self, client: KinesisClient) -> None:
+        self._client = client
+        self._accepted: dict[str, set[str]] = {}  # by shard: the sequence numbers in a batch that is not over
+        self._is_failing = False
+
+    async def deliver(self, batch: Batch) -> Outcome:
+        """`Raised` if the batch has a record that Kinesis will never take."""
+        if (size := max(len(record.json) for record in batch.records)) > RECORD_BYTES_MAX:
+            return Raised(f"A change has {size} bytes as a record, and Kinesis takes at most 1 MiB")
+        accepted = self._accepted.setdefault(batch.shard, set())
+        left = [record for record in batch.records if record.sequence not in accepted]
+        try:
+            for records in batches(left, RECORDS_MAX, REQUEST_BYTES_MAX):
+                await self._put(stream_name(batch.mapping.function_arn), records, accepted)
+        except KinesisError as error:
+            if error.is_final:
+                return Raised(str(error))
+            if not self._is_failing and not error.is_throttling:
+                self._is_failing = True
+                _log.warning("changes of table %s wait for Kinesis: %s", batch.mapping.table_name, error)
+            return NotCalled(str(error))
+        del self._accepted[batch.shard]
+        self._is_failing = False
+        return Returned()
+
+    def close(self) -> None:
+        """Close its connections."""
+        self._client.close()
+
+    async def _put(self, name: str, records: Sequence[Record], accepted: set[str]) -> None:
+        errors = await self._client.put_records(name, [(f"{each.key:08x}", memoryview(each.json)) for each in records])
+        failed: dict[int, KinesisError] = {}
+        for record, error in zip(records, errors, strict=True):
+            if error is not None:
+                failed.setdefault(record.key, error)
+            elif record.key not in failed:
+                accepted.add(record.sequence)
+        if failed:
+            raise next(iter(failed.values()))

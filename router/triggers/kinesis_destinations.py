@@ -1,0 +1,197 @@
+"""Enables, changes, disables and describes Kinesis destinations, in DynamoDB's words (DDB-TABLE-234, 268 and 299).
+
+Each operation finishes its work before it answers, so the catalog never holds ENABLING, UPDATING or DISABLING, and no
+state needs a process to complete it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from trizone.cluster.consumer.backlog import first_waiting
+from trizone.cluster.features import Feature
+from trizone.dynamo.errors import ApiError, table_not_found, validation
+from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
+from trizone.dynamo.triggers.failures import iso_time
+from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
+from trizone.router.context import RequestContext
+from trizone.router.tables.table_changes import change_table
+from trizone.router.tables.table_lookup import check_idle, find_table
+from trizone.router.triggers.kinesis import KinesisHost, new_label
+from trizone.router.triggers.kinesis_client import STREAM_ARN, KinesisClient, KinesisError, stream_name
+from trizone.router.triggers.progress_table import ProgressTable
+
+PRECISION: Final = "ApproximateCreationDateTimePrecision"
+DESTINATIONS_LISTED: Final = 10
+CREATING_S: Final = 2.0
+"""How long a Kinesis stream that is being created is waited for."""
+DRAIN_S: Final = 8.0
+"""How long earlier changes may take to leave before a destination ends. It covers the takeover of a lease."""
+LOOK_S: Final = 0.05
+PROGRESS_S: Final = 2.0
+UNATTENDED_S: Final = 30.0
+
+_INVALID_STATE: Final = "Table is not in a valid state to enable Kinesis Streaming Destination: "
+_REFUSED: Final = "The kinesis Arn used to enable kinesis replication belongs to a stream which is not in "
+_DISCARDED: Final = "Changes that had not been delivered were discarded"
+
+_log = logging.getLogger(__name__)
+
+
+async def enable(name: str, arn: str, precision: Precision, context: RequestContext) -> Table:
+    """Add a destination that is ACTIVE or ENABLE_FAILED. Raises ApiError."""
+    table = await find_table(name, context)
+    check_idle(table, "UPDATING")
+    _check_none_active(table)
+    if not context.catalog.topology.enabled(Feature.TRIGGERS):
+        raise validation("This operation is available once all processes of the cluster have been upgraded")
+    added, label = KinesisDestination(arn, "ACTIVE", precision), new_label(table, context.random.bytes(8))
+    if reason := await _obstacle(arn, context):
+        added = replace(added, status="ENABLE_FAILED", description=reason)
+    else:
+        await ProgressTable(context, label).create({})
+        added = replace(added, stream=TableStream(label, "NEW_AND_OLD_IMAGES", context.clock.wall(), dated_shards=True))
+
+    def change(newest: Table) -> Table:
+        if newest.destination == added:  # an attempt whose answer was lost
+            return newest
+        _check_none_active(newest)
+        others = [each for each in newest.destinations if each.stream_arn != arn]
+        return replace(newest, destinations=(*others, added)[-DESTINATIONS_LISTED:])
+
+    try:
+        return await _change(table, change, context)
+    except ApiError as error:
+        if added.stream is not None and error.status < 500:  # otherwise the change may have been made
+            await ProgressTable(context, label).delete()
+        raise
+
+
+async def update(name: str, arn: str, precision: Precision, context: RequestContext) -> Table:
+    """Change the precision. Raises ApiError."""
+
+    def change(table: Table) -> Table:
+        if (active := table.destination) is None or active.stream_arn != arn:
+            raise validation(
+                f"{_INVALID_STATE}Kinesis streaming is not in ACTIVE state. Updates are only allowed in ACTIVE state. "
+                f"TableName: {table.name}, kdsArn: {arn}"
+            )
+        if not precision:
+            raise validation(f"UpdateKinesisStreamingConfiguration must have an {PRECISION}")
+        return _with_last(table, replace(active, precision=precision))
+
+    return await _change(await find_table(name, context), change, context)
+
+
+async def disable(name: str, arn: str, context: RequestContext) -> Table:
+    """Deliver the earlier changes if that is possible, and end the destination. Raises ApiError."""
+
+    def active(table: Table) -> KinesisDestination:
+        if table.destination is None or table.destination.stream_arn != arn:
+            raise validation(
+                f"{_INVALID_STATE}KinesisStreamingDestination must be ACTIVE to perform DISABLE operation."
+            )
+        return table.destination
+
+    def change(table: Table) -> Table:
+        return _with_last(table, replace(active(table), status="DISABLED", description=description, stream=None))
+
+    table = await find_table(name, context)
+    active(table)
+    description = "" if await drain(table, context) else _DISCARDED
+    return await _change(table, change, context)  # the consumers then delete their progress
+
+
+async def drain(table: Table, context: RequestContext) -> bool:
+    """Wait until the table's active destination has all changes made so far. False if that fails or takes too long."""
+    assert table.destination is not None
+    assert table.destination.stream is not None
+    host = KinesisHost(context, table.destination.stream.label)
+    with contextlib.suppress(TimeoutError, ApiError):
+        async with asyncio.timeout(DRAIN_S):
+            listing = await host.shards()
+            while (progress := await host.load()) is not None:
+                if not await first_waiting(host, progress, listing):
+                    return True
+                await asyncio.sleep(LOOK_S)
+    _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
+    return False
+
+
+async def described(destination: KinesisDestination, context: RequestContext) -> dict[str, Any]:
+    """As DescribeKinesisStreamingDestination shows it."""
+    stream = destination.stream
+    shown = {
+        "StreamArn": destination.stream_arn,
+        "DestinationStatus": destination.status,
+        "DestinationStatusDescription": destination.description if stream is None else await _problems(stream, context),
+        PRECISION: destination.precision,
+    }
+    return {name: value for name, value in shown.items() if value}
+
+
+async def _problems(stream: TableStream, context: RequestContext) -> str:
+    """What keeps an active destination from delivering, and its last loss."""
+    rows, problems = ProgressTable(context, stream.label), []
+    try:
+        async with asyncio.timeout(PROGRESS_S):
+            progress, losses = await rows.load(), await rows.failures(1)
+    except (TimeoutError, ApiError):
+        return "The state of the delivery cannot be read at the moment"
+    if progress is not None:
+        if context.clock.wall() - (progress.saved_ms / 1000 or stream.enabled) > UNATTENDED_S:
+            problems.append("No router delivers the changes; check the setting kinesis_endpoint")
+        elif progress.result in (CALL_FAILED, READ_FAILED):
+            problems.append(f"Changes are waiting: {progress.error}")
+    problems += [f"Changes were lost, last at {iso_time(each.time_ms)}: {each.error}" for each in losses]
+    return ". ".join(problems)
+
+
+async def _obstacle(arn: str, context: RequestContext) -> str:
+    """Why the stream cannot be a destination; "" if it can."""
+    if context.settings is None or not context.settings.kinesis_endpoint:
+        return "Trizone has no Kinesis server to deliver to; name one in the setting kinesis_endpoint"
+    if (parts := STREAM_ARN.fullmatch(arn)) is None:
+        return "The StreamArn is not of the form arn:aws:kinesis:REGION:ACCOUNT:stream/NAME"
+    if parts[1] != context.region:
+        return f"{_REFUSED}the current region"
+    until = context.clock.boottime() + CREATING_S
+    with contextlib.closing(KinesisClient(context.settings, context.clock)) as client:
+        try:
+            status = await client.status(stream_name(arn))
+            while status == "CREATING" and context.clock.boottime() < until:
+                await asyncio.sleep(4 * LOOK_S)
+                status = await client.status(stream_name(arn))
+        except KinesisError as error:
+            is_hidden = error.code in ("ResourceNotFoundException", "AccessDeniedException")
+            return "User does not have a permission to use kinesis stream" if is_hidden else str(error)
+    return "" if status in ("ACTIVE", "UPDATING") else f"{_REFUSED}Active state"
+
+
+def _check_none_active(table: Table) -> None:
+    if table.destination is not None:
+        raise validation(
+            f"{_INVALID_STATE}EnableKinesisStreamingDestination must be DISABLED or ENABLE_FAILED to perform ENABLE "
+            "operation."
+        )
+
+
+def _with_last(table: Table, destination: KinesisDestination) -> Table:
+    return replace(table, destinations=(*table.destinations[:-1], destination))
+
+
+async def _change(table: Table, change: Callable[[Table], Table], context: RequestContext) -> Table:
+    """Never changes a new table of the same name."""
+
+    async def find() -> Table:
+        if (newest := await find_table(table.name, context)).id != table.id:
+            raise table_not_found(table.name)
+        return newest
+
+    return await change_table(find, change, context)

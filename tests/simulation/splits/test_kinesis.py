@@ -1,0 +1,203 @@
+"""Kinesis destinations through splits, crashes, regions, outages and full disks."""
+
+import asyncio
+from collections import defaultdict
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+
+from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
+from tests.simulation.harness.splitting_table import run_splitting
+from tests.support.fakes.kinesis import FakeKinesis
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
+from trizone.router.admin.commands import _internal_table
+from trizone.router.triggers.endpoint import ServiceEndpoint
+from trizone.router.triggers.progress_table import PURPOSE
+from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.storage import layout
+
+ITEMS = range(12)
+
+
+@pytest.fixture
+def kinesis():
+    fake = FakeKinesis(EAST, WEST)
+    with patch.object(ServiceEndpoint, "post", staticmethod(fake.post)):
+        yield fake
+
+
+def named(region=EAST):
+    return {"StreamArn": f"arn:aws:kinesis:{region}:000000000000:stream/{region}"}
+
+
+def deliver(table, region=EAST):
+    router = table.regions.clusters[region].routers[0]
+    router.process.call(router.router.triggers.start)
+
+
+async def begin(table, *, enable=True):
+    for cluster in table.regions.clusters.values():
+        cluster.routers[0]._settings = replace(cluster.routers[0]._settings, kinesis_endpoint="http://kinesis")
+    await table.create(indexed=False)
+    for region in table.regions.clusters:
+        deliver(table, region)
+    if enable:
+        await table.regions.call(EAST, "EnableKinesisStreamingDestination", **named())
+
+
+async def listed(table, region=EAST):
+    return (await table.regions.call(region, "DescribeKinesisStreamingDestination"))["KinesisDataStreamDestinations"]
+
+
+async def description(table):
+    return (await listed(table))[-1].get("DestinationStatusDescription", "")
+
+
+def versions(kinesis, region=EAST):
+    found = defaultdict(list)
+    for item in (record["dynamodb"]["NewImage"] for record in kinesis.records[region]):
+        found[item["id"]["S"]].append(int(item["n"]["N"]))
+    return found
+
+
+def first_arrivals(kinesis):
+    return {name: list(dict.fromkeys(each)) for name, each in versions(kinesis).items()}
+
+
+def replicas(table, table_id):
+    nodes = table.regions.clusters[EAST].nodes
+    return [hosted for node in nodes for hosted in node.hosted_all() if hosted.table_id == table_id]
+
+
+def progress_rows(table):
+    id_ = table.regions.topology(EAST).internal_table(PURPOSE).id
+    return max(hosted.partition.applied.items for hosted in replicas(table, id_))
+
+
+def test_changes_arrive_in_order_through_splits_rollovers_and_crashes(kinesis):
+    async def story(table):
+        regions, cluster = table.regions, table.regions.clusters[EAST]
+        await begin(table)
+        await table.write(ITEMS)
+        kinesis.is_down = True
+        await table.write(ITEMS)
+        left, _ = await table.split(*table.partitions(), kill=True)
+        await table.write(ITEMS)
+        await asyncio.sleep(12)
+        await table.split(left)
+        assert "cannot be reached" in await description(table)
+        await cluster.routers[0].crash()
+        await regions.start()
+        deliver(table)
+        kinesis.is_down = False
+        await cluster.nodes[0].crash()
+        await cluster.auto_admin.crash()
+        await table.write(ITEMS)
+        await regions.until(lambda: first_arrivals(kinesis) == table.written)
+        await regions.start()
+        assert await description(table) == ""
+
+        topology = regions.topology(EAST)
+        (partition,) = topology.partitions_of(topology.internal_table(PURPOSE).id)
+        assert _internal_table(topology, "(internal)", partition.id).internal == PURPOSE
+        assert _internal_table(topology, "(internal)", 0) is None  # there is no ledger yet
+
+        await regions.call(EAST, "DeleteTable")
+        await regions.until(lambda: not progress_rows(table))
+
+    run_splitting(story, EAST, stream_shard_seconds=8)
+
+
+def test_after_partial_failures_only_the_affected_items_are_repeated_and_end_on_their_newest_change(kinesis):
+    async def story(table):
+        await begin(table)
+        kinesis.is_down = True
+        for _ in range(4):
+            await table.write(ITEMS)
+        refusals = [{"id": {"S": "3"}, "n": {"N": "3"}, "g": {"S": "group-0"}}] * 2
+        kinesis.throttles = lambda record: record["dynamodb"]["NewImage"] in refusals and refusals.pop()
+        kinesis.is_down = False
+        await asyncio.sleep(20)
+        assert versions(kinesis) == table.written | {"3": [1, 2, 4, 4, 3, 4]}
+
+    run_splitting(story, EAST)
+
+
+@pytest.mark.parametrize("bound", ["retention", "space", "never read"])
+def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
+    async def story(table):
+        router = table.regions.clusters[EAST].routers[0]
+        await begin(table)
+        if bound == "never read":
+            await router.crash()
+            await table.regions.start()
+        kinesis.is_down = True
+        for _ in range(2):
+            await table.write(ITEMS)
+        with patch.object(DiskSpace, "is_low", bound == "space"):
+            await asyncio.sleep(135 if bound == "space" else 45)
+        if bound == "never read":
+            assert "kinesis_endpoint" in await description(table)
+            deliver(table)
+        kinesis.is_down = False
+        await table.write(ITEMS)
+        await table.regions.until(lambda: all(3 in versions(kinesis)[name] for name in table.written))
+        assert not any(2 in each for each in versions(kinesis).values())
+        assert "Changes were lost" in await description(table)
+
+    run_splitting(story, EAST, **{} if bound == "space" else {"stream_retention": 20})
+    assert any("will not reach Kinesis" in message for message in caplog.messages)
+
+
+def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
+    async def story(table):
+        regions = table.regions
+        with patch("tests.simulation.harness.splitting_table.STREAM", {"StreamEnabled": False}):
+            await begin(table)
+        id_ = regions.topology(EAST).table_named(TABLE).id
+        kinesis.is_down = True
+        await table.write(ITEMS)
+        await table.split(*table.partitions())
+        await table.write(ITEMS)
+        await asyncio.sleep(10)
+        assert sum(bool(hosted.partition.readers) for hosted in replicas(table, id_)) == 9
+        with patch("tests.simulation.harness.client.PATIENCE", (30, 30)):
+            await regions.call(EAST, "DisableKinesisStreamingDestination", **named())
+        assert "discarded" in await description(table)
+        await regions.until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)))
+        for hosted in replicas(table, id_):
+            assert not list(hosted.store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE)))
+            names = [key for key, _ in hosted.store.rows(layout.META, layout.prefix_end(layout.META))]
+            assert not [name for name in names if b"kinesis" in name and b"at seal" not in name]  # those never change
+        await regions.until(lambda: not progress_rows(table))
+
+    run_splitting(story, EAST)
+
+
+def test_each_region_has_its_own_destination_which_gets_replicated_changes(kinesis):
+    async def story(table):
+        await begin(table)
+        await table.regions.replicate()
+        assert await listed(table, WEST) == []
+        await table.regions.call(WEST, "EnableKinesisStreamingDestination", **named(WEST))
+        await table.write(ITEMS)
+        await table.regions.until(lambda: versions(kinesis) == versions(kinesis, WEST) == table.written)
+        assert {record["awsRegion"] for record in kinesis.records[WEST]} == {WEST}
+
+    run_splitting(story, EAST, WEST)
+
+
+@pytest.mark.usefixtures("kinesis")
+def test_nothing_is_stored_below_the_feature_level():
+    async def story(table):
+        await begin(table, enable=False)
+        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.TRIGGERS):
+            for members in (named(), named("nowhere-1")):
+                call = table.regions.clients[EAST].call
+                reply = await call("EnableKinesisStreamingDestination", {"TableName": TABLE, **members})
+                assert "upgraded" in reply.body["message"]
+        assert await listed(table) == []
+
+    run_splitting(story, EAST)
