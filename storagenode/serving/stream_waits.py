@@ -52,7 +52,8 @@ class StreamWaits:
         request, loop = responder.request, asyncio.get_running_loop()
         longest = WAIT_SECONDS_MAX if len(self._waits) < WAITS_MAX else CROWDED_WAIT_SECONDS
         seconds = min(longest, request.read_stream.wait_ms / 1000, request.deadline_ms / 2000 or longest)
-        self._waits[responder] = _HeldRead(hosted, loop.call_later(seconds, partial(self._look, responder, is_over=True)))
+        timer = loop.call_later(seconds, partial(self._look, responder, is_over=True))
+        self._waits[responder] = _HeldRead(hosted, timer)
         self._watch(hosted, responder)
         if self._sweeper is None:
             self._sweeper = loop.call_later(SWEEP_SECONDS, self._sweep)
