@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, Page
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import resource_not_found
+from trizone.dynamo.errors import resource_not_found, unavailable
 from trizone.dynamo.table import Table, TableStream
 from trizone.dynamo.triggers.batches import Record
 from trizone.dynamo.triggers.cursor import FINISHED, Shard
@@ -77,8 +77,10 @@ class MappingHost:
     async def mapping(self, known: EventSourceMapping | None) -> EventSourceMapping | None:
         """As `Host.mapping`."""
         catalog, clock = self.context.catalog, self.context.clock
-        if (current := self.current()) is None or (known is not None and current.modified < known.modified):
-            await catalog.refresh()  # a consumer in another process may have heard from a router that is ahead
+        if self._is_behind(known):  # a consumer in another process may have heard from a router that is ahead
+            is_sure = await catalog.confirm()
+            if not is_sure and self._is_behind(known) and await self.rows.load() is not None:
+                raise unavailable("This router's catalog may be out of date")
         until = clock.boottime() + WAIT_S
         while known is not None and self.current() == known and (left := until - clock.boottime()) > 0:
             epoch, version = catalog.topology.at
@@ -100,7 +102,7 @@ class MappingHost:
         faulty = self._faults is not None and self._faults.affects(mapping.table_name)
         following = FINISHED if page.next is None else sequence_number(page.next)
         trimmed = page.trimmed or (page.lacks_start and self.starts_at_creation)
-        return Page(records, following, page.at_head, trimmed, faulty)
+        return Page(records, following, page.at_head, trimmed, faulty, page.lacks_start)
 
     async def wait(self, shard: str, position: str, seconds: float) -> bool:
         """As `Host.wait`."""
@@ -124,6 +126,9 @@ class MappingHost:
         """As `Host.injected`."""
         table = (await self._existing()).table_name
         return InjectedFaults() if self._faults is None else await self._faults.take(table)
+
+    def _is_behind(self, known: EventSourceMapping | None) -> bool:
+        return (current := self.current()) is None or (known is not None and current.modified < known.modified)
 
     async def _existing(self) -> EventSourceMapping:
         if self.current() is None:

@@ -10,6 +10,7 @@ from typing import Final, Protocol, runtime_checkable
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.consumer.consumer import Consumer
 from trizone.cluster.consumer.ports import Host, Sink
+from trizone.cluster.consumer.term import Memory
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.router.context import RequestContext
 
@@ -36,6 +37,7 @@ class ConsumerRunner:
         self._name, self._context, self._wanted, self._open = name, context, wanted, open_
         self.consumers: dict[str, Consumer] = {}
         self._sinks: dict[str, Sink] = {}
+        self._memory = Memory()
         self._tasks = Tasks()
 
     def start(self) -> None:
@@ -51,12 +53,12 @@ class ConsumerRunner:
             self._close_sink(id_)
 
     async def _watch(self) -> None:
-        catalog = self._context.catalog
+        catalog, clock = self._context.catalog, self._context.clock
         while True:
             for id_ in self._wanted(catalog.topology):
                 if id_ not in self.consumers:
                     host, self._sinks[id_] = self._open(id_)
-                    self.consumers[id_] = Consumer(host, self._sinks[id_], self._context.clock, self._new_owner)
+                    self.consumers[id_] = Consumer(host, self._sinks[id_], clock, self._new_owner, self._memory)
                     self._tasks.restarting("trigger_mapping", partial(self._run, id_))
             epoch, version = catalog.topology.at
             await catalog.wait_for(epoch, version + 1, WATCH_S)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from functools import cached_property
-from typing import TYPE_CHECKING
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -14,12 +14,17 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
 from trizone.cluster.settings import RouterSettings
+from trizone.dynamo.errors import unavailable
 from trizone.router.context import RequestContext
 
 if TYPE_CHECKING:
     from trizone.cluster.consumer.ports import Sink
     from trizone.router.triggers.host import MappingHost, TriggerFaults
     from trizone.router.triggers.runner import ConsumerRunner
+
+OUTSTANDING_MAX: Final = 1_000_000
+"""Each shard of each mapping has one call under way, which is the real bound."""
+HOSTS_CACHED: Final = 128
 
 
 class RouterTriggers:
@@ -34,6 +39,8 @@ class RouterTriggers:
     ) -> None:
         self._settings, self._requests, self._transport, self._faults = settings, context, transport, faults
         self.runners: list[ConsumerRunner] = []
+        self._cached_host = lru_cache(HOSTS_CACHED)(self.host)  # each remembers where its shards are
+        self._serving: set[asyncio.Timeout] = set()
 
     @cached_property
     def context(self) -> RequestContext:
@@ -46,6 +53,7 @@ class RouterTriggers:
             settings.cluster_id,
             request_time=REQUEST_TIME_MAX,
             silence=settings.silent_node_seconds,
+            outstanding_max=OUTSTANDING_MAX,
         )
         return replace(context, executor=executor)
 
@@ -92,11 +100,20 @@ class RouterTriggers:
         from trizone.cluster.consumer.remote import answer
 
         mapping_id, _, method = target.decode("latin-1").removeprefix(HOST_PATH).partition("/")
-        return await answer(self.host(mapping_id), method, body)
+        try:
+            async with asyncio.timeout(None) as until_closed:
+                self._serving.add(until_closed)
+                return await answer(self._cached_host(mapping_id), method, body)
+        except TimeoutError:
+            raise unavailable("The router is shutting down; try again") from None
+        finally:
+            self._serving.discard(until_closed)
 
     async def close(self) -> None:
         """Hand the mappings over, and stop."""
         await asyncio.gather(*(runner.close() for runner in self.runners))
+        while self._serving:
+            self._serving.pop().reschedule(0)
         if "context" in vars(self):
             await self.context.executor.close()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from trizone.cluster import ledger
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
@@ -13,7 +14,7 @@ from trizone.replication.membership import Membership
 def grows_data(request: storage_pb2.Request, schema: Table | None) -> bool:
     """False for deletes, and for what completes a transaction: without its ledger row, items would stay locked."""
     kind = kind_of(request)
-    return not kind.shrinks(getattr(request, kind.field)) and (schema is None or not schema.internal)
+    return not kind.shrinks(getattr(request, kind.field)) and (schema is None or schema.internal != ledger.PURPOSE)
 
 
 def quorum_has_room(membership: Membership, has_room: Callable[[int], bool]) -> bool:

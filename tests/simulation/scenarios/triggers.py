@@ -156,7 +156,7 @@ class _Triggers(Scenario):
         uuid = self._random.choice(list(self._mappings)).uuid
 
         def touched(mapping: EventSourceMapping) -> EventSourceMapping:
-            return msgspec.structs.replace(mapping, modified=mapping.modified + 1)
+            return msgspec.structs.replace(mapping, function_arn=mapping.function_arn + "f")
 
         await self._in_router(lambda router: router.catalog.changes.change_record(MAPPINGS, uuid, touched))
 

@@ -12,10 +12,11 @@ from typing import Final
 from trizone.cluster.consumer.lease import Lease
 from trizone.cluster.consumer.ports import Host, Sink
 from trizone.cluster.consumer.shard_worker import ShardWorker
-from trizone.cluster.consumer.term import Term
+from trizone.cluster.consumer.term import Memory, Term
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 
 LIST_S: Final = 60.0
@@ -33,35 +34,51 @@ _log = logging.getLogger(__name__)
 class Consumer:
     """Any number may run for one mapping; one at a time delivers. `new_owner` returns a name that was never used."""
 
-    def __init__(self, host: Host, sink: Sink, clock: Clock, new_owner: Callable[[], str]) -> None:
+    def __init__(
+        self, host: Host, sink: Sink, clock: Clock, new_owner: Callable[[], str], memory: Memory | None = None
+    ) -> None:
+        """The consumers of a process share its `memory`."""
         self._host, self._sink, self._clock, self._new_owner = host, sink, clock, new_owner
+        self._memory = memory or Memory()
         self.term: Term | None = None
         """Set while this consumer owns the mapping."""
-        self._tasks = Tasks()
+        self._mapping: EventSourceMapping | None = None
+        self._is_outdated = asyncio.Event()
+        self._versions, self._terms = Tasks(), Tasks()
 
     async def run(self) -> None:
         """Returns when the mapping is deleted. After a cancellation, `close` hands the mapping over."""
-        mapping = None
-        try:
-            while (changed := await self._changed(mapping)) is not None:
-                if changed != mapping:
-                    await self.close()
-                    mapping, self._tasks = changed, Tasks()
-                    if mapping.enabled:
-                        self._tasks.restarting("trigger", partial(self._own_again_and_again, mapping))
-            await self.close()
-        except Exception:
-            await self.close()
-            raise
+        while (changed := await self._changed(self._mapping)) is not None:
+            before, self._mapping = self._mapping, changed
+            if before is None:
+                self._versions.restarting("trigger", self._serve_each_version)
+            elif not changed.delivers_like(before):
+                self._is_outdated.set()
+        await self.close()
 
     async def close(self) -> None:
-        """Let the calls under way finish, save the checkpoint, and release the lease."""
-        if (term := self.term) is not None:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(FINISH_S):
+        """Give the calls under way a moment to finish, save the checkpoint, and release the lease."""
+        await self._versions.stop()
+        await self._hand_over(FINISH_S)
+
+    async def _serve_each_version(self) -> None:
+        while self._mapping is not None:
+            self._is_outdated.clear()
+            self._terms = Tasks()
+            if self._mapping.enabled:
+                self._terms.restarting("trigger", partial(self._own_again_and_again, self._mapping))
+            await self._is_outdated.wait()
+            await self._hand_over(None)  # a function goes on after its caller has left, and could overtake its repeat
+
+    async def _hand_over(self, finish_s: float | None) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(finish_s):
+                while (term := self.term) is not None:
                     await term.end_calls()
+                    if term is self.term:
+                        break
         term = self.term
-        await self._tasks.stop()
+        await self._terms.stop()
         if term is not None:
             with contextlib.suppress(TimeoutError, ApiError):
                 async with asyncio.timeout(RELEASE_S):
@@ -78,7 +95,8 @@ class Consumer:
     async def _own_again_and_again(self, mapping: EventSourceMapping) -> None:
         while True:
             lease, workers = Lease(self._host, self._clock, self._new_owner()), Tasks()
-            self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, await lease.acquire())
+            stored = await lease.acquire()
+            self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, stored, self._memory)
             try:
                 workers.restarting("trigger_shards", _Lineage(term, workers).follow)
                 await lease.keep(term.progress)
@@ -101,11 +119,15 @@ class _Lineage:
         while True:
             self._one_ended.clear()
             listing = await term.patiently(term.host.shards)
+            listed, has_begun = {shard.id: shard.parent for shard in listing.shards}, bool(cursor.positions)
+            finished = {shard for shard, position in cursor.positions.items() if position == FINISHED}
             cursor.update(listing.shards)
-            for shard in cursor.ready():
+            for shard, position in cursor.ready().items():
                 if shard not in self._running:
                     self._running.add(shard)
-                    self._tasks.restarting("trigger_shard", partial(self._work, shard))
+                    parent = listed.get(shard, "") if has_begun and position == OLDEST else ""
+                    has_gap = bool(parent) and parent not in listed and parent not in finished
+                    self._tasks.restarting("trigger_shard", partial(self._work, shard, bool(parent), has_gap))
             await asyncio.sleep(LIST_PAUSE_S)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(
@@ -113,7 +135,7 @@ class _Lineage:
                 ):
                     await self._one_ended.wait()
 
-    async def _work(self, shard: str) -> None:
-        await ShardWorker(self._term, shard).run()
+    async def _work(self, shard: str, must_be_whole: bool, has_gap: bool) -> None:
+        await ShardWorker(self._term, shard, must_be_whole=must_be_whole, has_gap=has_gap).run()
         self._running.discard(shard)
         self._one_ended.set()

@@ -27,7 +27,7 @@ class Page(msgspec.Struct, frozen=True, omit_defaults=True):
     """Records of a shard, and the position after them, which is `FINISHED` at the end of a closed one.
 
     `at_head`: there were no newer records. `trimmed`: records at the wanted position may have expired. `faulty`: an
-    injected fault may affect their delivery.
+    injected fault may affect their delivery. `lacks_start`: `trimmed` for a read from `OLDEST`.
     """
 
     records: list[Record]
@@ -35,6 +35,7 @@ class Page(msgspec.Struct, frozen=True, omit_defaults=True):
     at_head: bool = False
     trimmed: bool = False
     faulty: bool = False
+    lacks_start: bool = False
 
 
 class InjectedFaults(msgspec.Struct, frozen=True):

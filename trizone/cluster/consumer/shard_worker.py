@@ -24,7 +24,6 @@ from trizone.dynamo.triggers.failures import TRIMMED, Failure
 from trizone.dynamo.triggers.progress import CALL_FAILED, OK
 from trizone.dynamo.triggers.windows import STATE_BYTES_MAX, TumblingWindow
 
-READ_LIMIT: Final = 1_000
 FILL_S: Final = 1.0
 """How long after its batching window a batch may still be filled from records that are already there."""
 LATE_RECORDS_MS: Final = 1_000
@@ -34,9 +33,13 @@ _TRIMMED: Final = "Records may have expired before they were delivered; see the 
 
 
 class ShardWorker:
-    """Works from the shard's checkpoint in `term`."""
+    """Works from the shard's checkpoint in `term`.
 
-    def __init__(self, term: Term, shard: str) -> None:
+    `must_be_whole`: records that expired before the first read are a loss. `has_gap`: so may be whole shards before it.
+    """
+
+    def __init__(self, term: Term, shard: str, *, must_be_whole: bool = False, has_gap: bool = False) -> None:
+        self._must_be_whole, self._has_gap = must_be_whole, has_gap
         self._term, self._mapping, self._shard = term, term.mapping, shard
         self._next = term.cursor.positions.get(shard, OLDEST)
         self._pending: list[Record] = []
@@ -97,23 +100,20 @@ class ShardWorker:
 
     async def _read(self) -> None:
         term = self._term
-        if not self._pending:
-            await term.room()
         began_ms = term.now_ms()
-        page = await term.patiently(partial(term.read, self._shard, self._next, READ_LIMIT))
-        if page is None:
-            return
+        page = await term.patiently(partial(term.read, self._shard, self._next))
         records = page.records
         if term.matches is not None:
             records = [record for record in records if term.matches(orjson.loads(memoryview(record.json)))]
         self._hold(sum(len(record.json) for record in records))
-        if page.trimmed:
+        lacks_start = self._next == OLDEST and (self._has_gap or (self._must_be_whole and page.lacks_start))
+        if is_trimmed := page.trimmed or lacks_start:
             trimmed = Failure.of(TRIMMED, self._shard, (), term.now_ms(), error=_TRIMMED)
             await self._store(replace(trimmed, first_sequence=self._next))
         self._pending += records
         self._next, self._head_ms, self._is_faulty = page.next, began_ms if page.at_head else 0, page.faulty
         self._advance()
-        if page.trimmed or (page.records and not self._pending):
+        if is_trimmed or (page.records and not self._pending):
             await term.lease.saved()
 
     def _hold(self, size: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -16,11 +17,16 @@ from trizone.dynamo.triggers.batches import Batch, Outcome
 from trizone.dynamo.triggers.cursor import ShardCursor
 from trizone.dynamo.triggers.filters import compile_filters
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED, Progress
+from trizone.dynamo.triggers.progress import CALL_FAILED, OK, READ_FAILED, Progress
 
-HELD_BYTES_MAX: Final = 32 << 20
-"""No shard reads while the mapping holds so many bytes of records."""
+OWN_BYTES: Final = 1 << 20
+MAPPING_BYTES_MAX: Final = 32 << 20
+PROCESS_BYTES_MAX: Final = 256 << 20
+"""A mapping reads ahead while it holds less than the first, or less than the second and its process the third."""
+SMALL_PAGE, PAGE_MIN, PAGE_MAX = 10, 100, 1_000
+"""Records in a page. The largest is only for a function that works."""
 READS_AT_ONCE: Final = 8
+CALLS_AT_ONCE: Final = 100
 PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 2.0
 REFUSED_PAUSE_MAX_S: Final = 30.0
@@ -29,11 +35,25 @@ REFUSED_PAUSE_MAX_S: Final = 30.0
 T = TypeVar("T")
 
 
+@dataclass
+class Memory:
+    """The bytes of the records that the consumers of a process hold."""
+
+    held: int = 0
+
+
 class Term:
     """`handled`, `dropped` and `failed_calls` count from its beginning."""
 
     def __init__(
-        self, mapping: EventSourceMapping, host: Host, sink: Sink, clock: Clock, lease: Lease, stored: Progress
+        self,
+        mapping: EventSourceMapping,
+        host: Host,
+        sink: Sink,
+        clock: Clock,
+        lease: Lease,
+        stored: Progress,
+        memory: Memory,
     ) -> None:
         self.mapping, self.host, self.clock, self.lease = mapping, host, clock, lease
         self.cursor = ShardCursor(stored.positions)
@@ -42,14 +62,14 @@ class Term:
         self.last_result = stored.last_call
         self.waiting_since_ms: dict[str, int] = {}
         """By shard: the time of the oldest record that has been read and is not over."""
-        self._sink, self._stored = sink, stored
+        self._sink, self._stored, self._memory = sink, stored, memory
         self._error = stored.error, stored.error_ms
         self._problems: dict[object, tuple[str, int]] = {}
         self._held_bytes = self._calls = 0
-        self._reads = asyncio.Semaphore(READS_AT_ONCE)
-        self._has_room, self._may_call, self._no_calls = asyncio.Event(), asyncio.Event(), asyncio.Event()
-        for event in (self._has_room, self._may_call, self._no_calls):
-            event.set()
+        self._reads, self._call_slots = asyncio.Semaphore(READS_AT_ONCE), asyncio.Semaphore(CALLS_AT_ONCE)
+        self._may_call, self._no_calls = asyncio.Event(), asyncio.Event()
+        self._may_call.set()
+        self._no_calls.set()
 
     def now_ms(self) -> int:
         """Since the epoch."""
@@ -108,41 +128,41 @@ class Term:
 
     @property
     def has_room(self) -> bool:
-        """Whether more records may be read."""
-        return self._has_room.is_set()
+        """Whether it may read ahead."""
+        held = self._held_bytes
+        return held < OWN_BYTES or (held < MAPPING_BYTES_MAX and self._memory.held < PROCESS_BYTES_MAX)
 
     def hold(self, size: int) -> None:
         """Count bytes of records that were read, or with a negative size those that are over."""
         self._held_bytes += size
-        if self._held_bytes < HELD_BYTES_MAX:
-            self._has_room.set()
-        else:
-            self._has_room.clear()
+        self._memory.held += size
 
-    async def room(self) -> None:
-        """Return once more records may be read."""
-        while not self.has_room:
-            await self._has_room.wait()
-
-    async def read(self, shard: str, position: str, limit: int) -> Page | None:
-        """As the host's, with a limit on the pages under way. None if there is no room. Raises ApiError."""
+    async def read(self, shard: str, position: str) -> Page:
+        """The next page. Without room it is small, so that shards which fail stop no others. Raises ApiError."""
         async with self._reads:
-            return await self.host.read(shard, position, limit) if self.has_room else None
+            if not self.has_room:
+                limit = SMALL_PAGE
+            elif self.last_result == OK and not self._problems:
+                limit = PAGE_MAX
+            else:
+                limit = min(PAGE_MAX, max(PAGE_MIN, self.mapping.batch_size * self.mapping.parallelization))
+            return await self.host.read(shard, position, limit)
 
     # --- calls ---
 
     async def call(self, batch: Batch) -> Outcome:
         """Deliver a batch while the lease holds. Never returns after `end_calls`."""
-        await self.lease.held()
-        await self._may_call.wait()
-        self._calls += 1
-        self._no_calls.clear()
-        try:
-            return await self._sink.deliver(batch)
-        finally:
-            self._calls -= 1
-            if not self._calls:
-                self._no_calls.set()
+        async with self._call_slots:
+            await self.lease.held()
+            await self._may_call.wait()
+            self._calls += 1
+            self._no_calls.clear()
+            try:
+                return await self._sink.deliver(batch)
+            finally:
+                self._calls -= 1
+                if not self._calls:
+                    self._no_calls.set()
 
     async def end_calls(self) -> None:
         """Begin no further call, and wait for those under way."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections.abc import Mapping
+from functools import cache
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -12,7 +13,7 @@ import httptools
 
 CONNECT_S: Final = 5.0
 IDLE_S: Final = 1.5
-"""An older connection is not used again. Some servers close theirs after 2 s, and the request would be lost."""
+"""An unused connection is closed after this. Some servers close theirs after 2 s, and a request could be lost."""
 IDLE_MAX: Final = 32
 ANSWER_BYTES_MAX: Final = 16 << 20
 READ_BYTES: Final = 1 << 18
@@ -37,7 +38,11 @@ class HttpAnswer(NamedTuple):
 class _Connection(NamedTuple):
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
-    used: float = 0.0
+
+
+@cache
+def _system_trust() -> ssl.SSLContext:
+    return ssl.create_default_context()  # loading the authorities blocks the event loop
 
 
 class HttpClient:
@@ -46,9 +51,9 @@ class HttpClient:
     def __init__(self, url: str, trusted: ssl.SSLContext | None = None) -> None:
         parts = urlsplit(url)
         self.url, self.authority, self.prefix = url.rstrip("/"), parts.netloc, parts.path.rstrip("/")
-        self._tls = (trusted or True) if parts.scheme == "https" else None
+        self._tls = (trusted or _system_trust()) if parts.scheme == "https" else None
         self._address = parts.hostname, parts.port or (443 if self._tls else 80)
-        self._idle: list[_Connection] = []
+        self._idle: dict[_Connection, asyncio.TimerHandle] = {}
 
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes, seconds: float
@@ -69,20 +74,24 @@ class HttpClient:
             raise HttpError(f"{self.url} gave no valid answer: {error}", was_sent=True) from None
         finally:
             if is_reusable and len(self._idle) < IDLE_MAX:
-                self._idle.append(connection._replace(used=asyncio.get_running_loop().time()))
+                self._idle[connection] = asyncio.get_running_loop().call_later(IDLE_S, self._expire, connection)
             else:
                 connection.writer.transport.abort()
 
     def close(self) -> None:
         """Close the idle connections."""
-        while self._idle:
-            self._idle.pop().writer.transport.abort()
+        for connection in list(self._idle):
+            self._expire(connection)
+
+    def _expire(self, connection: _Connection) -> None:
+        self._idle.pop(connection).cancel()
+        connection.writer.transport.abort()
 
     async def _connect(self) -> _Connection:
-        oldest = asyncio.get_running_loop().time() - IDLE_S
         while self._idle:
-            connection = self._idle.pop()
-            if connection.used > oldest and not (connection.reader.at_eof() or connection.writer.is_closing()):
+            connection, timer = self._idle.popitem()
+            timer.cancel()
+            if not (connection.reader.at_eof() or connection.writer.is_closing()):
                 return connection
             connection.writer.transport.abort()
         try:

@@ -57,7 +57,15 @@ class ShardCursor:
     def ready(self) -> dict[str, str]:
         """The shards to read now, with their positions. They include those that expired unfinished."""
         left = self.unfinished()
-        return {shard: position for shard, position in left.items() if self._parents.get(shard) not in left}
+        # A shard that has expired no longer names its children, so it may be an ancestor of any orphan.
+        has_expired = not left.keys() <= self._parents.keys()
+
+        def waits(shard: str) -> bool:
+            parent = self._parents.get(shard, "")
+            is_orphan = bool(parent) and parent not in self._parents and shard not in self.positions
+            return parent in left or (has_expired and is_orphan)
+
+        return {shard: position for shard, position in left.items() if not waits(shard)}
 
     def unfinished(self) -> dict[str, str]:
         """All shards that are not done, with their positions."""

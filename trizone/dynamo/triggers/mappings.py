@@ -34,6 +34,12 @@ class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
     """The failure destination. It is only shown: failure records are kept in the progress table."""
     tags: tuple[tuple[str, str], ...] = ()
 
+    def delivers_like(self, other: EventSourceMapping) -> bool:
+        """Whether the two differ only in what is shown."""
+        return (
+            msgspec.structs.replace(other, modified=self.modified, tags=self.tags, on_failure=self.on_failure) == self
+        )
+
     @property
     def function_name(self) -> str:
         """With its version or alias, if it has one."""

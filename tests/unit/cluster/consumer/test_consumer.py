@@ -34,6 +34,7 @@ class World:
         self.records = {str(number): [] for number in range(shards)}
         self.progress, self.failures, self.calls = Progress(version=1), [], []
         self.function = lambda _event: Returned(b'{"state":{}}')
+        self.parent, self.closed = "", []
         self.call_s, self.trimmed, self.faults, self.read_bytes = 0.0, 0, None, 0
 
     def write(self, number=1, shard="0", size=0):
@@ -64,14 +65,16 @@ class World:
         return self.current
 
     async def shards(self):
-        return Listing([Shard(shard, "", f"{len(records):06d}") for shard, records in self.records.items()])
+        heads = {shard: f"{len(records):06d}" for shard, records in self.records.items()}
+        return Listing([*self.closed, *(Shard(shard, self.parent, head) for shard, head in heads.items())])
 
     async def read(self, shard, position, limit):
         start = max(int(position or 0), self.trimmed)
         found = self.records[shard][start : start + limit]
         self.read_bytes += sum(len(record.json) for record in found)
         end, trimmed = start + len(found), bool(position) and int(position) < self.trimmed
-        return Page(found, f"{end:06d}", end == len(self.records[shard]), trimmed, self.faults is not None)
+        lacks_start, is_faulty = not position and self.trimmed > 0, self.faults is not None
+        return Page(found, f"{end:06d}", end == len(self.records[shard]), trimmed, is_faulty, lacks_start)
 
     async def wait(self, shard, position, seconds):
         return await until(lambda: len(self.records[shard]) > int(position), seconds)
@@ -145,19 +148,20 @@ async def test_a_state_that_is_too_large_or_missing(state, last):
 
 
 @virtual
-async def test_a_function_that_fails_for_ever_holds_bounded_memory_and_shows_its_lag():
-    world = World(shards=60)
+async def test_a_function_that_fails_for_ever_holds_bounded_memory_and_stops_no_other_shard():
+    world = World(shards=60, batch_size=1_000)
     for shard in world.records:
-        world.write(1, shard, size=1 << 20)
-    world.deliver = lambda _batch: asyncio.sleep(0, Raised("broken"))
+        world.write(1 if shard == "59" else 100, shard, size=10_000)
+    world.deliver = lambda batch: asyncio.sleep(0, Returned() if batch.shard == "59" else Raised("broken"))
     consumer, _ = world.start()
     await asyncio.sleep(30)
-    assert term.HELD_BYTES_MAX <= world.read_bytes <= term.HELD_BYTES_MAX + (term.READS_AT_ONCE + 1 << 20)
+    assert term.MAPPING_BYTES_MAX <= world.read_bytes <= term.MAPPING_BYTES_MAX + (term.READS_AT_ONCE + 3 << 20)
+    assert world.progress.handled == 1
     assert (world.progress.result, world.progress.error) == ("PROBLEM: Function call failed", "broken")
     assert round(consumer.term.lag_s()) == 30
     world.deliver = lambda _batch: asyncio.sleep(0, Returned())
     await asyncio.sleep(10)
-    assert (world.progress.result, world.progress.handled, consumer.term.lag_s()) == ("OK", 60, 0)
+    assert (world.progress.result, world.progress.handled, consumer.term.lag_s()) == ("OK", 5_901, 0)
 
 
 @virtual
@@ -182,6 +186,41 @@ async def test_records_that_expired_unread_leave_a_failure_record():
     await asyncio.sleep(1)
     assert [(each.condition, each.first_sequence) for each in world.failures] == [("RecordsTrimmed", "000001")]
     assert (world.batches(), "stream_retention" in world.progress.error) == ([[3, 4]], True)
+
+
+@pytest.mark.parametrize(
+    ("positions", "closed", "trimmed", "losses"),
+    [
+        ({"p": "finished"}, [Shard("p")], 0, 0),
+        ({"p": "finished"}, [Shard("p")], 3, 1),
+        ({"older": "finished"}, [], 0, 1),
+        ({}, [], 3, 0),
+    ],
+)
+@virtual
+async def test_a_gap_before_a_child_shard_is_a_loss_unless_the_mapping_is_new(positions, closed, trimmed, losses):
+    world = World()
+    world.write(5)
+    world.progress, world.trimmed = Progress(version=1, positions=positions), trimmed
+    world.parent, world.closed = "p", closed
+    world.start()
+    await asyncio.sleep(1)
+    assert (len(world.failures), world.batches()) == (losses, [list(range(trimmed, 5))])
+
+
+@virtual
+async def test_a_change_waits_for_the_call_under_way_and_a_tag_disturbs_nothing():
+    world = World(batch_size=1)
+    world.call_s = 30.0
+    world.write(3)
+    consumer, _ = world.start()
+    await asyncio.sleep(1)
+    first, world.current = consumer.term, replace(world.current, tags=(("a", "b"),), modified=1)
+    await asyncio.sleep(35)
+    assert consumer.term is first
+    world.current = replace(world.current, batch_size=2)
+    await asyncio.sleep(60)
+    assert (world.batches(), [round(time) for time, _ in world.calls]) == ([[0], [1], [2]], [0, 30, 60])
 
 
 @virtual

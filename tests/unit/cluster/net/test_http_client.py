@@ -82,11 +82,10 @@ async def test_a_silent_server_times_out_and_a_stopped_one_gets_nothing():
 
 @pytest.mark.parametrize("is_closed", [False, True])
 async def test_a_stale_connection_is_replaced(is_closed, monkeypatch):
-    monkeypatch.setattr(http_client, "IDLE_S", 60 if is_closed else 0)
+    monkeypatch.setattr(http_client, "IDLE_S", 60 if is_closed else 0.05)
     async with serving(OK, closes=is_closed) as (client, writers):
         await ask(client)
-        if is_closed:
-            await client._idle[0].reader.read()
+        await next(iter(client._idle)).reader.read()  # until either side has closed it
         assert ((await ask(client)).body, len(writers)) == (b"hi", 2)
 
 

@@ -36,6 +36,10 @@ def test_an_expired_parent_holds_its_child_back_only_if_it_was_left_unfinished()
     assert cursor_at({"a": FINISHED}, SHARDS[1:2]).positions == {}
 
 
+def test_an_unfinished_shard_that_has_expired_holds_back_its_distant_descendants():
+    assert cursor_at({"a": "3"}, SHARDS[2:]).ready() == {"a": "3", "x": OLDEST}
+
+
 def test_positions_do_not_grow_with_rollovers():
     shards, cursor = [Shard("0")], ShardCursor()
     for number in range(1, 200):
