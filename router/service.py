@@ -123,7 +123,7 @@ class Router:
             settings=settings,
             storage=storage,
         )
-        self.triggers = RouterTriggers(settings, context, transport)
+        self.triggers = RouterTriggers(settings, context, transport, self.faults.batches)
         commands = command_routes(
             lambda: AdminConnection(admin, self.catalog.topology, random),
             self.guard,

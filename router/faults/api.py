@@ -11,7 +11,7 @@ import orjson
 
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, ListFaults, NodeLocation
-from trizone.cluster.faults.model import PATH, REQUEST_KINDS, Fault, FaultError, FaultStatus, fault_from
+from trizone.cluster.faults.model import PATH, REQUEST_KINDS, TRIGGER_KINDS, Fault, FaultError, FaultStatus, fault_from
 from trizone.cluster.requests.executor import Executor
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.admin.routes import AdminRoute
@@ -21,6 +21,7 @@ from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultyRequest
 from trizone.router.faults.shards import split_shards
+from trizone.router.faults.triggers import BatchFaults
 from trizone.router.faults.validation import check_fault
 from trizone.router.http.messages import HttpRequest
 
@@ -36,6 +37,7 @@ class RouterFaults:
     ) -> None:
         self.active = False
         self.events = InjectedEvents()
+        self.batches = BatchFaults(agent)
         self.route = AdminRoute(PATH, self._serve, is_prefix=True, methods=(b"GET", b"PUT", b"DELETE", b"PATCH"))
         self._agent = agent
         self._catalog = catalog
@@ -45,10 +47,11 @@ class RouterFaults:
 
     async def apply(self, state: FaultState) -> None:
         """Follow the active faults."""
-        kinds = REQUEST_KINDS | {"lose-region"}
+        kinds = (REQUEST_KINDS - TRIGGER_KINDS) | {"lose-region"}
         faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in kinds}
         self._state = msgspec.structs.replace(state, faults=faults)
         self.active = bool(faults or state.iterators)
+        self.batches.apply(state)
         self.events.keep_only(self._catalog.find)
 
     def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:

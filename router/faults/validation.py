@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.faults.model import Fault, FaultError, check_known
+from trizone.cluster.faults.model import TRIGGER_KINDS, Fault, FaultError, check_known
+from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import CAUSES, parse_reason
@@ -24,6 +25,8 @@ def check_fault(
         check_known("zone", fault.zone, {node.zone for node in topology.nodes.values()})
     if fault.kind == "cut-region" and not regions:
         raise FaultError("The fault cut-region needs a cluster of several regions.")
+    if fault.kind in TRIGGER_KINDS and not topology.enabled(Feature.TRIGGERS):
+        raise FaultError(f"The fault {fault.kind} is available once all processes of the cluster have been upgraded.")
     if fault.operation is not None:
         _check_operation(fault, fault.operation, operations)
     if fault.reason is not None and fault.reason not in CAUSES:

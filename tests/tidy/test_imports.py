@@ -38,7 +38,7 @@ LAYERS = {
     "triggers apis admin faults",
     "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client launcher scenario cli console",
+    "trizone": "local container client handlers launcher scenario cli console",
 }
 
 # Libraries that may be named in these files only.

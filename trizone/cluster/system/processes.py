@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from trizone.cluster.system import claims
@@ -40,15 +40,25 @@ def _watch(parent: int) -> None:
 @contextmanager
 def guarding(child: int) -> Iterator[None]:
     """The parent's side of `end_with_parent`: a child that is suspended cannot watch, so a shell waits beside it."""
+    with _killing_at_exit(child) if _prctl is None else nullcontext():
+        yield
+
+
+def guarding_group(group: int) -> AbstractContextManager[None]:
+    """Kill the process group if this process ends within the block, even by SIGKILL."""
+    return _killing_at_exit(-group)
+
+
+@contextmanager
+def _killing_at_exit(target: int) -> Iterator[None]:
     with ExitStack() as stack:
-        if _prctl is None:
-            with suppress(OSError):  # no room for another process
-                command = ["/bin/sh", "-c", f"read line; kill -9 {child}"]
-                nowhere = subprocess.DEVNULL
-                guard = subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=nowhere, stderr=nowhere, start_new_session=True
-                )
-                stack.callback(stack.enter_context(guard).kill)
+        with suppress(OSError):  # no room for another process
+            command = ["/bin/sh", "-c", f"read line; kill -9 {target}"]
+            nowhere = subprocess.DEVNULL
+            guard = subprocess.Popen(
+                command, stdin=subprocess.PIPE, stdout=nowhere, stderr=nowhere, start_new_session=True
+            )
+            stack.callback(stack.enter_context(guard).kill)
         yield
 
 

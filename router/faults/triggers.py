@@ -1,0 +1,45 @@
+"""The faults that delay a trigger's batches or deliver them twice."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.faults.messages import CountHit, FaultState
+from trizone.cluster.faults.model import TRIGGER_KINDS, Fault, FaultError
+from trizone.router.faults.injection import COUNT_SECONDS
+
+if TYPE_CHECKING:
+    from trizone.cluster.consumer.ports import InjectedFaults
+
+
+class BatchFaults:
+    """A router's `TriggerFaults`."""
+
+    def __init__(self, agent: FaultAgent) -> None:
+        self._agent = agent
+        self._faults: dict[int, Fault] = {}
+
+    def apply(self, state: FaultState) -> None:
+        """Follow the active faults."""
+        self._faults = {id_: fault for id_, fault in state.faults.items() if fault.kind in TRIGGER_KINDS}
+
+    def affects(self, table: str) -> bool:
+        """As `TriggerFaults.affects`."""
+        return any(fault.table in (None, table) for fault in self._faults.values())
+
+    async def take(self, table: str) -> InjectedFaults:
+        """As `TriggerFaults.take`."""
+        from trizone.cluster.consumer.ports import InjectedFaults
+
+        slow, twice = await self._hit("slow-trigger", table), await self._hit("duplicate-batch", table)
+        return InjectedFaults(slow.delay or 0.0 if slow else 0.0, twice is not None)
+
+    async def _hit(self, kind: str, table: str) -> Fault | None:
+        """The oldest matching fault that has batches left."""
+        ids = [id_ for id_, fault in self._faults.items() if fault.kind == kind and fault.table in (None, table)]
+        try:
+            counted = await self._agent.command(CountHit(ids), COUNT_SECONDS) if ids else []
+        except FaultError:
+            return None  # the faults have ended with their controller
+        return counted[0].fault if counted else None

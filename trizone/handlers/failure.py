@@ -1,0 +1,45 @@
+"""Why a call of a handler failed, in words for its author."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from typing import Final
+
+import orjson
+
+from trizone.dynamo.triggers.batches import NotCalled, Raised
+from trizone.handlers.definition import Handler
+
+_MISSING_SDK: Final = re.compile(
+    r"No module named '(boto3|botocore)'|Cannot find (?:module|package) '(aws-sdk|@aws-sdk/[\w-]+)"
+)
+
+
+class HandlerError(Exception):
+    """The text is one line, and `details` are further ones. Unless `was_called`, the handler never saw the event."""
+
+    def __init__(self, text: str, details: Sequence[str] = (), *, was_called: bool) -> None:
+        super().__init__(text)
+        self.details, self.was_called = details, was_called
+
+    def outcome(self, request_id: str) -> Raised | NotCalled:
+        """For the consumer."""
+        return Raised(str(self), request_id) if self.was_called else NotCalled(str(self))
+
+
+def posted_error(body: bytes, handler: Handler, *, was_called: bool) -> HandlerError:
+    """The error that a process has posted to the Runtime API."""
+    try:
+        posted = orjson.loads(body)
+        text = f"{posted.get('errorType') or 'Error'}: {posted.get('errorMessage') or ''}".removesuffix(": ")
+        trace = "\n".join(str(each).rstrip() for each in posted.get("stackTrace") or ())
+    except (ValueError, AttributeError, TypeError):
+        text, trace = body.decode(errors="replace").strip() or "Error", ""
+    first, *details = [*text.splitlines(), *trace.splitlines()]
+    if missing := _MISSING_SDK.search(text):
+        install = [handler.interpreter, "-m", "pip", "install", "boto3"]
+        command = shlex.join(install if missing[1] else ["npm", "install", "--prefix", str(handler.folder), missing[2]])
+        details.append(f"Lambda's runtimes include the AWS SDK, but here it must be installed: {command}")
+    return HandlerError(first, details, was_called=was_called)
