@@ -40,7 +40,7 @@ class FaultHandle:
 
     @property
     def hits(self) -> int:
-        """How many requests it has affected, for the kinds that take `next`."""
+        """How many requests or batches it has affected, for the kinds that take `next`."""
         return self._faults.status(self.id).hits
 
     @property
@@ -123,6 +123,27 @@ class Faults:
     def expired_iterator(self, **scope: Unpack[RequestScope]) -> FaultHandle:
         """Answer GetRecords with ExpiredIteratorException. The iterator stays expired."""
         return self.add("expired-iterator", **scope)
+
+    def duplicate_batch(
+        self,
+        *,
+        table: str | None = None,
+        next: int | None = None,  # noqa: A002 (as in RequestScope)
+        seconds: float | None = None,
+    ) -> FaultHandle:
+        """Call a trigger's function again with each batch that it has handled."""
+        return self.add("duplicate-batch", table=table, next=next, seconds=seconds)
+
+    def slow_trigger(
+        self,
+        delay: float,
+        *,
+        table: str | None = None,
+        next: int | None = None,  # noqa: A002
+        seconds: float | None = None,
+    ) -> FaultHandle:
+        """Hold each batch for `delay` seconds before a trigger's function gets it."""
+        return self.add("slow-trigger", delay=delay, table=table, next=next, seconds=seconds)
 
     def stale_reads(self, lag: float, *, table: str | None = None, seconds: float | None = None) -> FaultHandle:
         """Hide each later write from eventually consistent reads for `lag` seconds."""

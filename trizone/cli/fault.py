@@ -36,12 +36,12 @@ _OPTIONS: dict[str, dict[str, Any]] = {
     "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
     "reason": {"help": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded"},
     "items": {"metavar": "N", "type": int, "help": "how many members of each batch (default: half)"},
-    "delay": {"metavar": "SECONDS", "type": float, "help": "how long each reply is held"},
+    "delay": {"metavar": "SECONDS", "type": float, "help": "how long each reply or batch is held"},
     "lag": {"metavar": "SECONDS", "type": float, "help": "how long each write stays hidden"},
     "node": {"metavar": "NAME", "help": "the storage node, such as us-east-1a-1"},
     "zone": {"metavar": "NAME", "help": "the zone, such as us-east-1a"},
     "direction": {"choices": ("both", "in", "out"), "help": "which messages stop (default: both)"},
-    "next": {"metavar": "N", "type": int, "help": "end after this many requests"},
+    "next": {"metavar": "N", "type": int, "help": "end after this many requests or batches"},
 }
 
 

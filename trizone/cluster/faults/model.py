@@ -79,6 +79,8 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "lost-reply": FaultKind("apply a write, then close the connection without a reply", _REQUESTS),
     "slow": FaultKind("delay replies", _REQUESTS, ("delay",)),
     "expired-iterator": FaultKind("expire a stream reader's iterator", ("table", "next", *_TIMED)),
+    "duplicate-batch": FaultKind("deliver a trigger's batches twice", ("table", "next", *_TIMED)),
+    "slow-trigger": FaultKind("delay a trigger's batches", ("table", "next", *_TIMED), ("delay",)),
     "stale-reads": FaultKind("make eventually consistent reads lag", ("table", *_TIMED), ("lag",)),
     "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
     "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
@@ -91,6 +93,9 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "cut-region": FaultKind("stop replication to and from the region, which keeps serving clients", _TIMED),
 }
 REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" in kind.optional)
+"""Those that count their hits."""
+TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
+"""Their hits are batches."""
 REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
 
 
