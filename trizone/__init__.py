@@ -3,11 +3,11 @@
 The modules directly in this package are public, with the names in their `__all__`. Every subpackage is internal, except
 for the name `trizone.cluster.Cluster`. See docs/using/public-interface.md. The layers, from the top:
 
-    __main__  in_process  faults  errors  pytest_plugin     the public interface
-    cli  console  scenario  launcher  client  local         the tools behind it
-    router  storagenode  autoadmin  replicator              the services, which never import each other
-    formats  cluster                                        what they share
-    dynamo  replication                                     the pure core: DynamoDB's data model, and Raft
+    __main__  in_process  faults  triggers  errors  pytest_plugin   the public interface
+    cli  console  scenario  launcher  handlers  client  local       the tools behind it
+    router  storagenode  autoadmin  replicator                      the services, which never import each other
+    formats  cluster                                                what they share
+    dynamo  replication                                             the pure core: DynamoDB's data model, and Raft
 """
 
 from __future__ import annotations

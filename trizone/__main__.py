@@ -26,6 +26,7 @@ from trizone.cli.scenario import add_scenario_commands
 from trizone.cli.status import add_status_commands
 from trizone.cli.table import add_table_commands
 from trizone.cli.throttling import add_throttling_command
+from trizone.cli.triggers.commands import add_trigger_commands
 from trizone.cli.up import add_up_commands
 from trizone.cli.user import add_user_commands
 from trizone.cluster.runtime.image import is_image
@@ -54,6 +55,7 @@ def parser() -> argparse.ArgumentParser:
     add_throttling_command(commands)
     add_partition_commands(commands)
     add_request_commands(commands)
+    add_trigger_commands(commands)
     add_fault_commands(commands)
     add_scenario_commands(commands)
     add_commands(commands)

@@ -12,13 +12,16 @@ import os
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Future
+from functools import cached_property
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Literal, Self, TypeVar, get_type_hints
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar, get_type_hints
 
 import msgspec
 import uvloop
 
+from trizone.client.router_client import RouterClient
+from trizone.client.target import parse_endpoint
 from trizone.cluster.configuration import problem_text
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
@@ -37,6 +40,10 @@ from trizone.errors import CommandError
 from trizone.faults import Faults
 from trizone.launcher.services import Services
 from trizone.local.temporary import temporary_folder
+
+if TYPE_CHECKING:
+    from trizone.router.triggers.service import RouterTriggers
+    from trizone.triggers import Triggers
 
 __all__ = ["Cluster"]
 
@@ -151,6 +158,13 @@ class Cluster:
         """Injects faults into one of `regions`."""
         return Faults(self.endpoint_in(region), self._credentials or ("any", "any"), region)
 
+    @cached_property
+    def triggers(self) -> Triggers:
+        """Calls functions with the changes of tables. See docs/using/your-tests.md."""
+        from trizone.triggers import Triggers
+
+        return Triggers(self._router_client, self._with_triggers)
+
     def client(self, service: str = "dynamodb", *, region: str | None = None, config: Any = None) -> Any:
         """A boto3 client, with botocore's `config`. Needs boto3, which Trizone itself does not install."""
         import boto3
@@ -198,7 +212,7 @@ class Cluster:
         self._command(lambda: self._services.set_throttling(table, switch))
 
     def reset(self) -> None:
-        """Start over without transaction tokens, faults or tables but the seed's. Endpoint and clients stay valid."""
+        """Start over without transaction tokens, faults, triggers or tables but the seed's. Clients stay valid."""
         self._command(self._replace_services)
         self._load_seed()
 
@@ -206,17 +220,23 @@ class Cluster:
         if self._seed is None:
             return
         from trizone.cli.table_loading.seeding import load_seed
-        from trizone.client.router_client import RouterClient
-        from trizone.client.target import parse_endpoint
 
-        key, secret = self._credentials or ("any", "any")
-        variables = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": self.region}
-        client = RouterClient(parse_endpoint(self.endpoint), variables | {"AWS_SESSION_TOKEN": ""})
-        with contextlib.closing(client):
+        with contextlib.closing(self._router_client()) as client:
             try:
                 load_seed(client, self._seed)
             except CommandError as error:
                 raise ValueError(str(error)) from None
+
+    def _router_client(self) -> RouterClient:
+        key, secret = self._credentials or ("any", "any")
+        variables = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": self.region}
+        return RouterClient(parse_endpoint(self.endpoint), variables | {"AWS_SESSION_TOKEN": ""})
+
+    def _with_triggers(self, use: Callable[[RouterTriggers], _Result]) -> _Result:
+        async def work() -> _Result:
+            return use(self._services.router.triggers)
+
+        return self._command(work)
 
     def _connection(self, region: str) -> dict[str, str]:
         access_key, secret = self._credentials or ("any", "any")

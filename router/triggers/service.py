@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final
 
@@ -40,6 +40,7 @@ class RouterTriggers:
         self._settings, self._requests, self._transport, self._faults = settings, context, transport, faults
         self.runners: list[ConsumerRunner] = []
         self._cached_host = lru_cache(HOSTS_CACHED)(self.host)  # each remembers where its shards are
+        self._closers: list[Callable[[], Awaitable[None]]] = []
         self._serving: set[asyncio.Timeout] = set()
 
     @cached_property
@@ -109,9 +110,13 @@ class RouterTriggers:
         finally:
             self._serving.discard(until_closed)
 
+    def on_close(self, close: Callable[[], Awaitable[None]]) -> None:
+        """`close` ends consumers that use a `host` in this process."""
+        self._closers.append(close)
+
     async def close(self) -> None:
         """Hand the mappings over, and stop."""
-        await asyncio.gather(*(runner.close() for runner in self.runners))
+        await asyncio.gather(*(runner.close() for runner in self.runners), *(close() for close in self._closers))
         while self._serving:
             self._serving.pop().reschedule(0)
         if "context" in vars(self):

@@ -11,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from trizone.client.target import parse_endpoint
+from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
 from trizone.local.ports import HOST
 from trizone.router.http.content_coding import decompress
 from trizone.router.http.server import BODY_MAX
@@ -67,6 +68,9 @@ class _Forwarder(BaseHTTPRequestHandler):
         if len(sent) < int(length):
             self.close_connection = True
             return
+        if self.command == "PUT" or self.path.startswith(MAPPINGS_PATH):  # triggers' own requests are not judged
+            self._respond(self._forward(sent))
+            return
         if coding := self.headers.get("content-encoding"):
             body = decompress(sent, coding.encode(), BODY_MAX) or b""
         proxy, operation = self.server, self.headers.get("x-amz-target", "").rpartition(".")[2]
@@ -79,6 +83,12 @@ class _Forwarder(BaseHTTPRequestHandler):
         proxy.recorded_bytes += len(body)
         del proxy.in_flight[self]
         self._respond(answer)
+
+    def do_PUT(self) -> None:
+        self.do_POST()
+
+    def do_DELETE(self) -> None:
+        self.do_GET()
 
     def _forward(self, body: bytes) -> tuple[http.client.HTTPResponse, bytes] | None:
         headers = {

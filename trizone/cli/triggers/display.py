@@ -1,0 +1,97 @@
+"""What `trizone trigger run` prints. No text of a user or a handler can steer the terminal."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import count
+from typing import Final
+
+import orjson
+
+from trizone.dynamo.triggers.batches import Batch, Record
+from trizone.dynamo.triggers.failures import RETRIES_EXHAUSTED, Failure
+from trizone.handlers.failure import HandlerError
+from trizone.local.terminal import counted, printable
+
+RECORDS_SHOWN: Final = 5
+TEXT_MAX: Final = 300
+"""Of a key or a result."""
+DETAILS_MAX: Final = 100
+
+
+class Display:
+    """The `Observer` of one handler. `closed` is called if nobody reads the output any more."""
+
+    def __init__(self, closed: Callable[[], None], *, events: bool = False, quiet: bool = False) -> None:
+        self._closed, self._events, self._quiet = closed, events, quiet
+        self._numbers = count(1)
+        self._load_error = ""
+        self._error = ""
+
+    def say(self, text: str, details: Iterable[str] = ()) -> None:
+        """A line with the time, and indented ones."""
+        self._print([f"{time.strftime('%H:%M:%S')} {text}", *(f"    {each}" for each in details)])
+
+    def reloading(self) -> None:
+        """As `Observer.reloading`."""
+        self._load_error = self._error = ""
+        self.say("The code has changed, and is loaded again.")
+
+    def output(self, lines: list[str]) -> None:
+        """As `Observer.output`. Lambda's runtimes separate the lines of one message with carriage returns."""
+        self._print(f"  | {part}" for line in lines for part in line.rstrip("\r").split("\r"))
+
+    def not_loaded(self, error: HandlerError) -> None:
+        """As `Observer.not_loaded`. The same error is printed once."""
+        if str(error) != self._load_error:
+            self._load_error = str(error)
+            self.say(f"The handler cannot be loaded, so records wait: {error}", error.details[-DETAILS_MAX:])
+
+    def calling(self, batch: Batch) -> Callable[[bytes | HandlerError, float], None]:
+        """As `Observer.calling`."""
+        self._load_error, name, records = "", f"Batch {next(self._numbers)}", batch.records
+        if not self._quiet:
+            more = [f"and {len(records) - RECORDS_SHOWN} more"] if len(records) > RECORDS_SHOWN else []
+            details = [batch.event().decode()] if self._events else [*map(_summary, records[:RECORDS_SHOWN]), *more]
+            what = counted(len(records), "record") if records else "the end of a window"
+            self.say(f"{name}: {what} of {batch.mapping.table_name}", details)
+        return partial(self._ended, name)
+
+    def dropped(self, failure: Failure) -> None:
+        """The mapping has given up records."""
+        why = f"after {counted(failure.attempts, 'call')}" if failure.condition == RETRIES_EXHAUSTED else "as too old"
+        what = f"Dropped {counted(failure.size, 'record')} {why}" if failure.size else failure.error
+        self.say(f"{what}; see trizone trigger failures.")
+
+    def _ended(self, name: str, result: bytes | HandlerError, seconds: float) -> None:
+        took = f"{seconds * 1000:,.0f} ms"
+        if isinstance(result, HandlerError):  # retries do not repeat the trace
+            before, self._error = self._error, repr((str(result), result.details))
+            details = result.details[-DETAILS_MAX:] if self._error != before else ()
+            self.say(f"{name} failed after {took}: {result}", details)
+        elif not self._quiet:
+            text = result.decode(errors="replace").strip()
+            self.say(f"{name} returned after {took}" + ("" if text in ("", "null") else f": {_cut(text)}"))
+
+    def _print(self, lines: Iterable[str]) -> None:
+        text = "\n".join(printable(line.expandtabs(4).replace("\xa0", " ")) for line in lines)
+        try:
+            try:
+                print(text, flush=True)
+            except UnicodeEncodeError:
+                print(text.encode("ascii", "backslashreplace").decode(), flush=True)
+        except OSError:
+            self._closed()
+
+
+def _summary(record: Record) -> str:
+    """Such as "INSERT id=7"."""
+    shown = orjson.loads(memoryview(record.json))
+    key = (f"{name}={value}" for name, typed in shown["dynamodb"]["Keys"].items() for value in typed.values())
+    return _cut(" ".join((shown["eventName"], *key)))
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= TEXT_MAX else f"{text[:TEXT_MAX]}..."

@@ -1,0 +1,118 @@
+"""`trizone trigger list`, `failures` and `delete`."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import time
+from typing import Any
+
+from trizone.client import connect
+from trizone.client.mappings import MappingClient
+from trizone.client.target import locate
+from trizone.dynamo.errors import ApiError
+from trizone.errors import CommandError
+from trizone.handlers.attachment import function_of, table_of
+from trizone.local.terminal import RED, YELLOW, Styled, print_table, printable
+
+
+def list_mappings(arguments: argparse.Namespace) -> int:
+    """With --json, each has Lambda's members and those of its status."""
+    with connect(locate(arguments)).api() as router:
+        client, found = MappingClient(router), []
+        for mapping in _selected(client):
+            try:
+                found.append(mapping | client.status(mapping["UUID"]))
+            except ApiError as error:
+                if error.type != "ResourceNotFoundException":  # or it was deleted meanwhile
+                    raise
+    if arguments.json:
+        print(json.dumps(found, indent=2))
+    elif found:
+        columns = ("table", "function", "state", "lag", "handled", "dropped", "owner", "uuid", "last error")
+        print_table(columns, map(_row, found))
+    else:
+        print("There is no trigger.")
+    return 0
+
+
+def list_failures(arguments: argparse.Namespace) -> int:
+    """With --json, they are as Lambda sends them to a destination."""
+    with connect(locate(arguments)).api() as router:
+        client = MappingClient(router)
+        mappings = _selected(client, arguments.name, arguments.function)
+        found = [(mapping, failure) for mapping in mappings for failure in client.failures(mapping["UUID"])]
+    found.sort(key=lambda each: each[1]["timestamp"], reverse=True)
+    if arguments.json:
+        print(json.dumps([failure for _, failure in found], indent=2))
+    elif found:
+        columns = ("time", "table", "function", "records", "calls", "reason", "shard", "first record", "error")
+        print_table(columns, (_failure_row(*each) for each in found))
+    else:
+        print("No record was dropped.")
+    return 0
+
+
+def delete_mapping(arguments: argparse.Namespace) -> int:
+    """The options must fit exactly one."""
+    with connect(locate(arguments)).api() as router:
+        client = MappingClient(router)
+        mapping, *others = found = _selected(client, arguments.name, arguments.function)
+        if others:
+            names = ", ".join(f"{each['UUID']} ({function_of(each)})" for each in found)
+            raise CommandError(f"The table has several mappings; name one by --function or by its UUID: {names}.")
+        client.delete(mapping["UUID"])
+    print(f"Deleted the mapping from {table_of(mapping)} to {function_of(mapping)}.")
+    return 0
+
+
+def _selected(client: MappingClient, name: str | None = None, function: str | None = None) -> list[dict[str, Any]]:
+    found = [
+        each
+        for each in client.listed()
+        if name in (None, each["UUID"], table_of(each)) and function in (None, function_of(each))
+    ]
+    if not found and (name, function) != (None, None):
+        wanted = " and ".join(repr(each) for each in (name, function) if each is not None)
+        raise CommandError(f"No mapping fits {printable(wanted)}; see trizone trigger list.", code=1)
+    return sorted(found, key=lambda each: (table_of(each), function_of(each), each["EventSourceArn"]))
+
+
+def _row(each: dict[str, Any]) -> tuple[object, ...]:
+    lag, error = each["LagSeconds"], each["LastError"]
+    if error and each["LastErrorTime"]:
+        error = f"{time.strftime('%Y-%m-%d %H:%M:%S', time.localtime(each['LastErrorTime']))} {error}"
+    return (
+        table_of(each),
+        function_of(each),
+        _state(each),
+        "unknown" if lag is None else f"{lag:.1f} s",
+        each["RecordsHandled"],
+        each["RecordsDropped"],
+        each["Owner"].partition("/")[0] if each["OwnerIsAlive"] else "",
+        each["UUID"],
+        error,
+    )
+
+
+def _state(each: dict[str, Any]) -> Styled:
+    if each["State"] != "Enabled":
+        return Styled(each["State"].lower(), YELLOW)
+    if not each["OwnerIsAlive"]:
+        return Styled("not running", YELLOW)
+    return Styled("failing", RED) if each["LastProcessingResult"].startswith("PROBLEM") else Styled("running", "")
+
+
+def _failure_row(mapping: dict[str, Any], failure: dict[str, Any]) -> tuple[object, ...]:
+    request, batch = failure["requestContext"], failure["DDBStreamBatchInfo"]
+    return (
+        failure["timestamp"],
+        table_of(mapping),
+        function_of(mapping),
+        batch["batchSize"],
+        request["approximateInvokeCount"],
+        request["condition"],
+        batch["shardId"],
+        batch["startSequenceNumber"],
+        failure["error"],
+    )

@@ -1,0 +1,102 @@
+"""Finds or creates the mapping for a function that runs outside the routers. All requests raise ApiError."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import secrets
+import socket
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, Literal, TypedDict
+
+from trizone.client.mappings import MappingClient
+from trizone.client.router_client import RouterClient
+
+
+class MappingOptions(TypedDict, total=False):
+    """The options of Lambda's CreateEventSourceMapping. Times are whole seconds, and -1 means no limit."""
+
+    starting_position: Literal["LATEST", "TRIM_HORIZON"]
+    batch_size: int
+    batching_window: int
+    filters: Sequence[str | Mapping[str, Any]]
+    retries: int
+    record_age: int
+    bisect: bool
+    report_item_failures: bool
+    parallelization: int
+    tumbling_window: int
+
+
+_MEMBERS: Final = {
+    "batch_size": ("BatchSize", 100),
+    "batching_window": ("MaximumBatchingWindowInSeconds", 0),
+    "retries": ("MaximumRetryAttempts", -1),
+    "record_age": ("MaximumRecordAgeInSeconds", -1),
+    "bisect": ("BisectBatchOnFunctionError", False),
+    "parallelization": ("ParallelizationFactor", 1),
+    "tumbling_window": ("TumblingWindowInSeconds", 0),
+}
+
+
+def members_of(options: MappingOptions) -> dict[str, Any]:
+    """Every member that an update can change, with Lambda's default where there is no option."""
+    filters = options.get("filters", ())
+    filters = [filters] if isinstance(filters, str | Mapping) else filters
+    patterns = [each if isinstance(each, str) else json.dumps(each) for each in filters]
+    return {
+        **{member: options.get(name, default) for name, (member, default) in _MEMBERS.items()},
+        "FunctionResponseTypes": ["ReportBatchItemFailures"] if options.get("report_item_failures") else [],
+        "FilterCriteria": {"Filters": [{"Pattern": each} for each in patterns]} if patterns else {},
+        "Enabled": True,
+    }
+
+
+def create(router: RouterClient, stream: str, function: str, options: MappingOptions) -> dict[str, Any]:
+    """A new mapping that routers leave alone."""
+    position = options.get("starting_position", "LATEST")
+    return MappingClient(router).create(
+        EventSourceArn=stream, FunctionName=function, StartingPosition=position, Local=True, **members_of(options)
+    )
+
+
+def find(router: RouterClient, stream: str, function: str) -> dict[str, Any] | None:
+    """The mapping from this stream to this function."""
+    return next(MappingClient(router).listed(EventSourceArn=stream, FunctionName=function), None)
+
+
+def stream_of(router: RouterClient, table: str, *, enable: bool = False) -> str:
+    """The ARN of the table's enabled stream, or "". With `enable`, a table without one gets one with both images."""
+    described = router.call("DescribeTable", TableName=table)["Table"]
+    if not described.get("StreamSpecification", {}).get("StreamEnabled"):
+        if not enable:
+            return ""
+        wanted = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+        described = router.call("UpdateTable", TableName=table, StreamSpecification=wanted)["TableDescription"]
+    return str(described["LatestStreamArn"])
+
+
+def table_of(mapping: Mapping[str, Any]) -> str:
+    """The name of the table that has or had the mapping's stream."""
+    return str(mapping["EventSourceArn"].split("/")[1])
+
+
+def function_of(mapping: Mapping[str, Any]) -> str:
+    """With its version or alias."""
+    return str(mapping["FunctionArn"].rpartition(":function:")[2])
+
+
+def function_name_for(text: str) -> str:
+    """A valid name, such as app-handler for app.handler."""
+    return re.sub(r"[^A-Za-z0-9_]+", "-", text)[-56:].strip("-") or "handler"
+
+
+def this_process() -> str:
+    """How an owner's name begins."""
+    return f"{socket.gethostname()}:{os.getpid()}/"
+
+
+def new_owner() -> str:
+    """A name for a lease that was never used."""
+    return this_process() + secrets.token_hex(6)
