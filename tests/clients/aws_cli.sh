@@ -20,5 +20,14 @@ if ddb put-item --table-name "$table" --item '{"p": {"S": "x"}}' --condition-exp
     exit 1
 fi
 grep -q ConditionalCheckFailedException errors.txt
+lambda() { aws lambda "$@" --endpoint-url "$url" --output text; }
+stream=$(ddb update-table --table-name "$table" --stream-specification StreamEnabled=true,StreamViewType=KEYS_ONLY \
+    --query TableDescription.LatestStreamArn --output text)
+uuid=$(lambda create-event-source-mapping --event-source-arn "$stream" --function-name count --starting-position LATEST \
+    --filter-criteria '{"Filters": [{"Pattern": "{\"eventName\": [\"INSERT\"]}"}]}' --query UUID)
+[ "$(lambda update-event-source-mapping --uuid "$uuid" --no-enabled --filter-criteria '{}' --query FilterCriteria)" = None ]
+[ "$(lambda list-event-source-mappings --event-source-arn "$stream" --query 'EventSourceMappings[].State')" = Disabled ]
+[ "$(lambda delete-event-source-mapping --uuid "$uuid" --query State)" = Deleting ]
+ddb wait table-exists --table-name "$table"
 ddb delete-table --table-name "$table" --query TableDescription.TableStatus --output text | grep -q DELETING
 ddb wait table-not-exists --table-name "$table"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# OpenTofu manages tables with point-in-time recovery and auto scaling: apply, plan without changes, destroy.
+# OpenTofu manages tables with point-in-time recovery, auto scaling and triggers: apply, plan without changes, destroy.
 set -eu
 installed=$PWD/conda
 work=$(mktemp -d)
@@ -12,5 +12,8 @@ tofu init -plugin-dir="$installed/plugins"
 tofu apply -auto-approve
 tofu plan -detailed-exitcode # exits with 2 if anything would change
 test "$(tofu output -raw recovery)" = true
+export TF_VAR_changed=true
+tofu apply -auto-approve
+tofu plan -detailed-exitcode
 tofu destroy -auto-approve
 test -z "$(tofu state list)"

@@ -5,6 +5,7 @@ terraform {
 }
 
 variable "endpoint" { type = string }
+variable "changed" { default = false }
 
 provider "aws" {
   region                      = "us-east-1"
@@ -16,6 +17,7 @@ provider "aws" {
   endpoints {
     dynamodb       = var.endpoint
     appautoscaling = var.endpoint
+    lambda         = var.endpoint
   }
 }
 
@@ -72,6 +74,38 @@ resource "aws_appautoscaling_policy" "reads" {
     target_value = 70
     predefined_metric_specification {
       predefined_metric_type = "DynamoDBReadCapacityUtilization"
+    }
+  }
+}
+
+resource "aws_lambda_event_source_mapping" "plain" {
+  event_source_arn  = aws_dynamodb_table.orders.stream_arn
+  function_name     = "arn:aws:lambda:us-east-1:000000000000:function:plain:live"
+  starting_position = "TRIM_HORIZON"
+}
+
+resource "aws_lambda_event_source_mapping" "options" {
+  event_source_arn                   = aws_dynamodb_table.orders.stream_arn
+  function_name                      = var.changed ? "sum" : "count"
+  starting_position                  = "LATEST"
+  enabled                            = !var.changed
+  batch_size                         = var.changed ? 5 : 50
+  maximum_batching_window_in_seconds = 1
+  maximum_retry_attempts             = 0
+  maximum_record_age_in_seconds      = 600
+  parallelization_factor             = 2
+  bisect_batch_on_function_error     = true
+  function_response_types            = var.changed ? [] : ["ReportBatchItemFailures"]
+  tags                               = var.changed ? { stage = "test" } : { team = "shop" }
+
+  destination_config {
+    on_failure { destination_arn = "arn:aws:sqs:us-east-1:000000000000:dead" }
+  }
+
+  dynamic "filter_criteria" {
+    for_each = var.changed ? [] : [1]
+    content {
+      filter { pattern = jsonencode({ eventName = ["INSERT"] }) }
     }
   }
 }

@@ -6,12 +6,14 @@ import json
 from contextlib import closing
 from uuid import uuid4
 
+import boto3
 import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.api.streams import arn_of, create, failure, key
 from tests.integration.threaded_services import ThreadedServices, client_of
 from tests.support.launching import eventually
+from tests.support.samples.access import allow, policy
 from trizone import Cluster
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient
@@ -19,6 +21,8 @@ from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog import mappings as catalog_mappings
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
+from trizone.dynamo.user import User
+from trizone.router.access.credentials import KnownKey
 from trizone.router.triggers import mappings, status
 from trizone.router.triggers.progress_table import ProgressTable
 
@@ -206,3 +210,22 @@ def test_trizones_client_signs_and_a_reset_removes_mappings(monkeypatch):
         with pytest.raises(ClientError, match="ResourceNotFoundException"):
             cluster.client("lambda").get_event_source_mapping(UUID=uuid)
         router.close()
+
+
+def test_policies_apply_to_a_signed_user(monkeypatch):
+    allowed = policy(allow("lambda:*"), allow(["dynamodb:Describe*", "dynamodb:Get*"], "*:table/open/stream/*"))
+    app = KnownKey(User("app", 0.0, policies={"own": allowed}), "app", "secret")
+    site = ThreadedServices(credentials=("any", "any"))
+    monkeypatch.setattr(site.services, "_known_keys", [*site.services._known_keys, app])
+    with site:
+        admin, endpoint = client_of(site.services.router, "lambda"), site.client.meta.endpoint_url
+        user = boto3.client(
+            "lambda", "us-east-1", endpoint_url=endpoint, aws_access_key_id="app", aws_secret_access_key="secret"
+        )
+        readable, closed = (arn_of(site.client, create(site.client, name=name)) for name in ("open", "closed"))
+        own, other = add(user, readable), add(admin, closed)["UUID"]
+        user.tag_resource(Resource=own["EventSourceMappingArn"], Tags={"a": "b"})
+        user.update_event_source_mapping(UUID=own["UUID"], FunctionName="mine")
+        assert "dynamodb:DescribeStream" in failure(add, api=user, stream=closed, function="mine")[1]
+        assert failure(user.update_event_source_mapping, UUID=other, FunctionName="mine")[0] == "AccessDeniedException"
+        assert failure(user.get_event_source_mapping, UUID=str(uuid4()))[0] == "ResourceNotFoundException"

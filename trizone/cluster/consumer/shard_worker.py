@@ -24,6 +24,8 @@ from trizone.dynamo.triggers.failures import TRIMMED, Failure
 from trizone.dynamo.triggers.progress import CALL_FAILED, OK
 from trizone.dynamo.triggers.windows import STATE_BYTES_MAX, TumblingWindow
 
+FILTERED_AT_ONCE: Final = (32, 32 << 10)
+"""Records and bytes. Other work gets a turn in between, because large patterns are slow."""
 FILL_S: Final = 1.0
 """How long after its batching window a batch may still be filled from records that are already there."""
 LATE_RECORDS_MS: Final = 1_000
@@ -102,10 +104,8 @@ class ShardWorker:
         term = self._term
         began_ms = term.now_ms()
         page = await term.patiently(partial(term.read, self._shard, self._next))
-        records = page.records
-        if term.matches is not None:
-            records = [record for record in records if term.matches(orjson.loads(memoryview(record.json)))]
-        self._hold(sum(len(record.json) for record in records))
+        self._hold(sum(len(record.json) for record in page.records))
+        records = await self._filtered(page.records)
         lacks_start = self._next == OLDEST and (self._has_gap or (self._must_be_whole and page.lacks_start))
         if is_trimmed := page.trimmed or lacks_start:
             trimmed = Failure.of(TRIMMED, self._shard, (), term.now_ms(), error=_TRIMMED)
@@ -115,6 +115,17 @@ class ShardWorker:
         self._advance()
         if is_trimmed or (page.records and not self._pending):
             await term.lease.saved()
+
+    async def _filtered(self, records: list[Record]) -> list[Record]:
+        """The records that the mapping wants. The others are no longer held."""
+        if (matches := self._term.matches) is None:
+            return records
+        kept = []
+        for some in batches(records, *FILTERED_AT_ONCE):
+            kept += [record for record in some if matches(orjson.loads(memoryview(record.json)))]
+            await asyncio.sleep(0)
+        self._hold(sum(len(record.json) for record in kept) - sum(len(record.json) for record in records))
+        return kept
 
     def _hold(self, size: int) -> None:
         self._held_bytes += size

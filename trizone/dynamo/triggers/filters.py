@@ -14,11 +14,12 @@ import orjson
 
 DEPTH_MAX: Final = 72
 """An item has 32 levels, of which each takes two in an event."""
-OPERATORS_MAX: Final = 100
-"""Of one pattern, with `$or`'s alternatives. Each may have to look at all elements of a list."""
+LIST_TESTS_MAX: Final = 16
+"""Each may have to look at all elements of a list or set, and an item can have over 100,000."""
 
 _Test: TypeAlias = Callable[[Any], bool]
 _MISSING: Final = object()
+_LISTS: Final = frozenset({"L", "SS", "NS", "BS"})
 _COMPARISONS: Final = {"=": operator.eq, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 _TEXT_TESTS: Final[dict[str, Callable[[str, Any], bool]]] = {"prefix": str.startswith, "suffix": str.endswith}
 
@@ -29,7 +30,8 @@ class PatternError(ValueError):
 
 def compile_filters(patterns: Sequence[str]) -> Callable[[dict[str, Any]], bool]:
     """Whether a record of an event matches one of the patterns. Raises PatternError."""
-    tests = [_Compiler().of_object(_parsed(pattern), 1) for pattern in patterns]
+    compiler = _Compiler()
+    tests = [compiler.of_object(_parsed(pattern)) for pattern in patterns]
     return lambda record: any(test(record) for test in tests)
 
 
@@ -41,45 +43,43 @@ def _parsed(pattern: str) -> Any:
 
 
 class _Compiler:
-    """Compiles one pattern."""
+    """Compiles the patterns of one mapping. A `path` has the names that lead to a part of a pattern."""
 
     def __init__(self) -> None:
-        self._operators = 0
+        self._list_tests = 0
 
-    def of_object(self, pattern: Any, depth: int) -> _Test:
+    def of_object(self, pattern: Any, path: tuple[str, ...] = ()) -> _Test:
         """The test of one object of the event. All members must match."""
         if not isinstance(pattern, dict) or not pattern:
             raise PatternError("A pattern and the objects in it must be JSON objects with at least one member.")
-        if depth > DEPTH_MAX:
+        if len(path) >= DEPTH_MAX:
             raise PatternError(f"A pattern may have {DEPTH_MAX} levels.")
-        tests = [self._of_member(name, wanted, depth) for name, wanted in pattern.items()]
+        tests = [self._of_member(name, wanted, (*path, name)) for name, wanted in pattern.items()]
         return tests[0] if len(tests) == 1 else lambda parent: all(test(parent) for test in tests)
 
-    def _of_member(self, name: str, wanted: Any, depth: int) -> _Test:
+    def _of_member(self, name: str, wanted: Any, path: tuple[str, ...]) -> _Test:
         if name == "$or":
             if not isinstance(wanted, list) or len(wanted) < 2:
                 raise PatternError("$or needs a list of at least two patterns.")
-            self._count(len(wanted))
-            tests = [self.of_object(each, depth + 1) for each in wanted]
+            tests = [self.of_object(each, path) for each in wanted]
             return lambda parent: any(test(parent) for test in tests)
         if isinstance(wanted, dict):
-            inner = self.of_object(wanted, depth + 1)
-            return lambda parent: any(map(inner, _objects(parent.get(name))))
-        if not isinstance(wanted, list) or not wanted:
+            test, parts = self.of_object(wanted, path), _objects
+        elif isinstance(wanted, list) and wanted:
+            test, parts = self._of_leaf(wanted, path), _leaves
+        else:
             raise PatternError(f"The value of {name[:100]!r} must be an object or a list that is not empty.")
-        leaf = self._of_leaf(wanted)
-        return lambda parent: any(map(leaf, _leaves(parent.get(name, _MISSING))))
+        if_missing = any(map(test, parts(_MISSING)))
+        return lambda parent: any(map(test, parts(parent[name]))) if name in parent else if_missing
 
-    def _of_leaf(self, wanted: list[Any]) -> _Test:
-        rules = [each for each in wanted if isinstance(each, dict)]
-        self._count(len(rules))
-        tests = [_one_of([each for each in wanted if not isinstance(each, dict)]), *map(_of_rule, rules)]
-        return tests[0] if not rules else lambda value: any(test(value) for test in tests)
-
-    def _count(self, operators: int) -> None:
-        self._operators += operators
-        if self._operators > OPERATORS_MAX:
-            raise PatternError(f"A pattern may have {OPERATORS_MAX} operators.")
+    def _of_leaf(self, wanted: list[Any], path: tuple[str, ...]) -> _Test:
+        tests = [_of_rule(each) for each in wanted if isinstance(each, dict)]
+        if values := [each for each in wanted if not isinstance(each, dict)]:
+            tests.append(_one_of(values))
+        self._list_tests += 0 if _LISTS.isdisjoint(path) else len(tests)
+        if self._list_tests > LIST_TESTS_MAX:
+            raise PatternError(f"A mapping's patterns may have {LIST_TESTS_MAX} conditions on lists and sets.")
+        return tests[0] if len(tests) == 1 else lambda value: any(test(value) for test in tests)
 
 
 def _elements(value: Any) -> Iterator[Any]:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from trizone.dynamo.triggers.filters import DEPTH_MAX, OPERATORS_MAX, PatternError, compile_filters
+from trizone.dynamo.triggers.filters import DEPTH_MAX, LIST_TESTS_MAX, PatternError, compile_filters
 
 RECORD = {
     "eventName": "MODIFY",
@@ -85,7 +85,6 @@ def test_matching(matching, other):
         *("", "{", "[]", "{}", "null", '{"a": "b"}', '{"a": {}}', '{"a": []}', '{"a": [[1]]}', '{"a": ["\\ud800"]}'),
         *('{"$or": [{"a": [1]}]}', '{"$or": [1, 2]}', '{"$or": {"a": [1]}}', "[" * 4_000),
         '{"a":' * (DEPTH_MAX + 1) + "[1]" + "}" * (DEPTH_MAX + 1),
-        json.dumps({"a": [{"prefix": "p"}] * (OPERATORS_MAX + 1)}),
     ],
     ids=lambda pattern: pattern[:24],
 )
@@ -107,3 +106,10 @@ def test_an_invalid_pattern_is_refused(pattern):
 def test_an_invalid_operator_is_refused(rule):
     with pytest.raises(PatternError):
         matches({"a": [rule]})
+
+
+def test_conditions_on_lists_are_limited_over_all_patterns():
+    most = image(tags={"SS": [{"prefix": "s"}] * LIST_TESTS_MAX})
+    assert matches(most, city(*[{"prefix": "p"}] * 200))
+    with pytest.raises(PatternError, match="conditions on lists"):
+        matches(most, line("1", "x"))
