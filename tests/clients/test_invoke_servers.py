@@ -10,7 +10,6 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import ministack
-from tests.integration.api.streams import arn_of, create, key
 from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.client.mappings import MappingClient
@@ -77,14 +76,20 @@ def test_a_function_gets_what_waited_for_it_and_its_errors_count(url, tmp_path, 
         closing(RouterClient(parse_endpoint(cluster.endpoint))) as router,
     ):
         client, mappings = cluster.client(), MappingClient(router)
-        table = create(client)
+        stream = client.create_table(
+            TableName="orders",
+            KeySchema=[{"AttributeName": "pk", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "pk", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+            StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"},
+        )["TableDescription"]["LatestStreamArn"]
         options = {"StartingPosition": "LATEST", "BatchSize": 1, "MaximumRetryAttempts": 0}
-        uuid = mappings.create(EventSourceArn=arn_of(client, table), FunctionName=name + qualifier, **options)["UUID"]
+        uuid = mappings.create(EventSourceArn=stream, FunctionName=name + qualifier, **options)["UUID"]
         for each in ("first", "raises", "hangs", "last"):
-            client.put_item(TableName=table, Item=key(each))
+            client.put_item(TableName="orders", Item={"pk": {"S": each}})
         eventually(lambda: "ResourceNotFoundException" in mappings.status(uuid)["LastError"])
         deploy(url, name, runtime, file, source, tmp_path / "seen")
         eventually(lambda: mappings.status(uuid)["LagSeconds"] == 0, 60)
         assert sorted((tmp_path / "seen").read_text().split()) == ["first", "last"]
-        hung, raised = (each["error"] for each in mappings.failures(uuid))
-        assert ("timed out" in hung, "poison" in raised) == (True, True), (hung, raised)
+        errors = [each["error"] for each in mappings.failures(uuid)]
+        assert sorted(("timed out" in each, "poison" in each) for each in errors) == [(False, True), (True, False)]

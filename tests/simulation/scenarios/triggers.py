@@ -142,7 +142,7 @@ class _Triggers(Scenario):
         table = context.catalog.topology.table_named(TABLE)
         filters = () if events == EVENTS else tuple(orjson.dumps({"eventName": [each]}).decode() for each in events)
         arn = stream_arn(table, table.stream, context.region, context.account_id)
-        mapping = EventSourceMapping(uuid, arn, "f", filters=filters, **options)
+        mapping = EventSourceMapping(uuid, arn, f"{uuid}-", filters=filters, **options)
         await router.triggers.host(uuid).rows.create(latest((await listing_of(table, table.stream, context)).shards))
         await context.catalog.changes.change_record(MAPPINGS, uuid, lambda _: mapping)
         self._mappings[mapping] = events

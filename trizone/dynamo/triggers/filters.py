@@ -30,7 +30,7 @@ class PatternError(ValueError):
 
 def compile_filters(patterns: Sequence[str]) -> Callable[[dict[str, Any]], bool]:
     """Whether a record of an event matches one of the patterns. Raises PatternError."""
-    compiler = _Compiler()
+    compiler = _PatternCompiler()
     tests = [compiler.of_object(_parsed(pattern)) for pattern in patterns]
     return lambda record: any(test(record) for test in tests)
 
@@ -42,7 +42,7 @@ def _parsed(pattern: str) -> Any:
         raise PatternError("A pattern must be JSON.") from None
 
 
-class _Compiler:
+class _PatternCompiler:
     """Compiles the patterns of one mapping. A `path` has the names that lead to a part of a pattern."""
 
     def __init__(self) -> None:
