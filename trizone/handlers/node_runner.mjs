@@ -1,5 +1,6 @@
 // The program of a JavaScript handler's process: it takes events from Lambda's Runtime API, until it is killed.
 
+import { spawnSync } from "node:child_process";
 import fs from "node:fs";
 import http from "node:http";
 import { createRequire } from "node:module";
@@ -30,7 +31,7 @@ function described(error, type) {
     return JSON.stringify({ errorType: type ?? typeof error, errorMessage: String(error) });
   }
   const heading = String(error).split("\n");
-  const isUseful = (line) => line && !heading.includes(line) && !/node_runner\.mjs|node:internal/.test(line);
+  const isUseful = (line) => line && !heading.includes(line) && !/node_runner\.mjs|node:internal|Promise \(<anon/.test(line);
   const stackTrace = String(error.stack ?? "").split("\n").filter(isUseful);
   const errorMessage = error.message.split("\nRequire stack:")[0];
   return JSON.stringify({ errorType: type ?? error.name, errorMessage, stackTrace });
@@ -46,7 +47,13 @@ async function load() {
   const [stem, ...names] = path.basename(env._HANDLER).split(".");
   const start = path.resolve(path.dirname(env._HANDLER), stem);
   const file = [".js", ".mjs", ".cjs"].map((suffix) => start + suffix).find(fs.existsSync) ?? `${start}.js`;
-  const module = await import(pathToFileURL(file));
+  const module = await import(pathToFileURL(file)).catch((error) => {
+    if (error instanceof SyntaxError && !error.stack.includes(file)) {
+      // For an ES module, only Node's own report has the line.
+      error.stack = `${spawnSync(process.execPath, ["--check", file]).stderr}`.split("\n\n")[0] || error.stack;
+    }
+    throw error;
+  });
   // Node finds only some exports of a CommonJS module by name.
   const exported = createRequire(file).cache[fs.realpathSync(file)]?.exports;
   const found = [module, exported].map((each) => names.reduce((object, name) => object?.[name], each));

@@ -165,6 +165,7 @@ def test_wrong_arguments(triggers):
         triggers.add("orders", print, filters=["{"])
 
 
+@pytest.mark.slow
 def test_a_cluster_imports_nothing_for_unused_triggers():
     code = "import sys, trizone\nwith trizone.Cluster(): print([name for name in sys.modules if '.handlers.' in name])"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "[]\n"

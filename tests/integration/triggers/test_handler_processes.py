@@ -116,6 +116,10 @@ async def test_errors_of_node_handlers(tmp_path):
         assert "app.js:1" in run.errors[-1].details[0]
         assert (await run.call("done('no')")).error == "string: no"
         assert (await run.call("setTimeout(() => { throw new Error('late') })")).error == "Error: late"
+        (tmp_path / "app.js").unlink()
+        (tmp_path / "app.mjs").write_text("\nexport const handler = (;")
+        assert (await run.call()).error.startswith("Runtime.UserCodeSyntaxError")
+        assert run.errors[-1].details[0].endswith("app.mjs:2")
         (tmp_path / "app.js").write_text("require('@aws-sdk/client-absent')")
         assert isinstance(await run.call(), NotCalled)
         assert "must be installed: npm install" in run.errors[-1].details[-1]

@@ -98,6 +98,7 @@ def test_complaint_cannot_tell_whether_the_handler_ran(trizone_cluster, trizone_
         assert run.process.wait(20) == 1
 
 
+@pytest.mark.slow
 def test_the_example_stays_right_when_batches_come_twice(trizone_cluster, trizone_client, trizone_faults):
     order_counts.create_tables(trizone_client)
     fault = trizone_faults.duplicate_batch(table="orders")
