@@ -25,7 +25,7 @@ LAST_OUTPUT_S: Final = 0.5
 """How long the output of a process that has ended is read. A daemon that it started may keep the pipe open."""
 
 
-class Child(asyncio.SubprocessProtocol):
+class HandlerProcess(asyncio.SubprocessProtocol):
     """`output` gets the lines that the process prints. `version` is that of the code when it started."""
 
     def __init__(self, handler: Handler, version: int, output: Callable[[list[str]], None]) -> None:

@@ -10,13 +10,13 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from trizone.dynamo.triggers.batches import Batch, Outcome, Returned
-from trizone.handlers.child import Child
+from trizone.handlers.child import HandlerProcess
 from trizone.handlers.code_watch import CodeWatch
 from trizone.handlers.definition import Handler
 from trizone.handlers.failure import HandlerError
 
 
-class Observer(Protocol):
+class HandlerObserver(Protocol):
     """Is told what one handler does."""
 
     def reloading(self) -> None:
@@ -39,12 +39,12 @@ class Observer(Protocol):
 class ProcessSink:
     """A `Sink` that several mappings may share. A call that begins after an edit runs the new code."""
 
-    def __init__(self, handler: Handler, environment: Mapping[str, str], observer: Observer) -> None:
+    def __init__(self, handler: Handler, environment: Mapping[str, str], observer: HandlerObserver) -> None:
         self._handler, self._environment, self._observer = handler, environment, observer
         self._watch = CodeWatch(handler)
         self._version: int | None = None
         self._slots = asyncio.Semaphore(handler.concurrency)
-        self._idle: list[Child] = []
+        self._idle: list[HandlerProcess] = []
 
     async def load(self) -> None:
         """Start a process before the first batch, so that the observer learns of an error early."""
@@ -76,7 +76,7 @@ class ProcessSink:
         await asyncio.gather(*(child.close() for child in idle))
 
     @asynccontextmanager
-    async def _child(self) -> AsyncIterator[Child]:
+    async def _child(self) -> AsyncIterator[HandlerProcess]:
         """A process with the current code. Raises HandlerError."""
         async with self._slots:
             version = await self._watch.version()
@@ -98,5 +98,5 @@ class ProcessSink:
                 else:
                     await child.close()
 
-    def _new(self, version: int) -> Child:
-        return Child(self._handler, version, self._observer.output)
+    def _new(self, version: int) -> HandlerProcess:
+        return HandlerProcess(self._handler, version, self._observer.output)

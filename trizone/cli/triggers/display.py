@@ -22,7 +22,7 @@ DETAILS_MAX: Final = 100
 
 
 class Display:
-    """The `Observer` of one handler. `closed` is called if nobody reads the output any more."""
+    """The `HandlerObserver` of one handler. `closed` is called if nobody reads the output any more."""
 
     def __init__(self, closed: Callable[[], None], *, events: bool = False, quiet: bool = False) -> None:
         self._closed, self._events, self._quiet = closed, events, quiet
@@ -35,22 +35,22 @@ class Display:
         self._print([f"{time.strftime('%H:%M:%S')} {text}", *(f"    {each}" for each in details)])
 
     def reloading(self) -> None:
-        """As `Observer.reloading`."""
+        """As `HandlerObserver.reloading`."""
         self._load_error = self._error = ""
         self.say("The code has changed, and is loaded again.")
 
     def output(self, lines: list[str]) -> None:
-        """As `Observer.output`. Lambda's runtimes separate the lines of one message with carriage returns."""
+        """As `HandlerObserver.output`. Lambda's runtimes separate the lines of one message with carriage returns."""
         self._print(f"  | {part}" for line in lines for part in line.rstrip("\r").split("\r"))
 
     def not_loaded(self, error: HandlerError) -> None:
-        """As `Observer.not_loaded`. The same error is printed once."""
+        """As `HandlerObserver.not_loaded`. The same error is printed once."""
         if str(error) != self._load_error:
             self._load_error = str(error)
             self.say(f"The handler cannot be loaded, so records wait: {error}", error.details[-DETAILS_MAX:])
 
     def calling(self, batch: Batch) -> Callable[[bytes | HandlerError, float], None]:
-        """As `Observer.calling`."""
+        """As `HandlerObserver.calling`."""
         self._load_error, name, records = "", f"Batch {next(self._numbers)}", batch.records
         if not self._quiet:
             more = [f"and {len(records) - RECORDS_SHOWN} more"] if len(records) > RECORDS_SHOWN else []
