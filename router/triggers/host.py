@@ -7,15 +7,15 @@ from math import ceil
 from typing import Any, Final, Protocol
 
 from trizone.cluster.catalog.mappings import MAPPINGS
-from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, Page
+from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, RecordPage
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found, unavailable
 from trizone.dynamo.table import Table, TableStream
 from trizone.dynamo.triggers.batches import Record
-from trizone.dynamo.triggers.cursor import FINISHED, Shard
+from trizone.dynamo.triggers.cursor import FINISHED, ShardInfo
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.context import RequestContext
 from trizone.router.streams.identifiers import HORIZON, RecordPosition, find_stream, place_of, sequence_number
 from trizone.router.streams.partitions import find_shard
@@ -91,7 +91,7 @@ class MappingHost:
         """As `Host.shards`."""
         return await listing_of(*await self.stream(await self._existing()), self.context)
 
-    async def read(self, shard: str, position: str, limit: int) -> Page:
+    async def read(self, shard: str, position: str, limit: int) -> RecordPage:
         """As `Host.read`."""
         mapping = await self._existing()
         page, show = await self._read(mapping, shard, position, limit)
@@ -102,18 +102,18 @@ class MappingHost:
         faulty = self._faults is not None and self._faults.affects(mapping.table_name)
         following = FINISHED if page.next is None else sequence_number(page.next)
         trimmed = page.trimmed or (page.lacks_start and self.starts_at_creation)
-        return Page(records, following, page.at_head, trimmed, faulty, page.lacks_start)
+        return RecordPage(records, following, page.at_head, trimmed, faulty, page.lacks_start)
 
     async def wait(self, shard: str, position: str, seconds: float) -> bool:
         """As `Host.wait`."""
         page, _ = await self._read(await self._existing(), shard, position, 0, ceil(min(seconds, WAIT_S) * 1000))
         return page.next is None or page.trimmed or not page.at_head
 
-    async def load(self) -> Progress | None:
+    async def load(self) -> MappingProgress | None:
         """As `Host.load`."""
         return await self.rows.load()
 
-    async def save(self, progress: Progress, holder: str) -> bool:
+    async def save(self, progress: MappingProgress, holder: str) -> bool:
         """As `Host.save`."""
         return await self.rows.save(progress, holder)
 
@@ -155,7 +155,7 @@ class MappingHost:
 async def listing_of(table: Table, stream: TableStream, context: RequestContext) -> Listing:
     """The stream's shards, with their heads. Raises ApiError."""
     shards = [
-        Shard(each.id, each.parent, FINISHED if each.end else sequence_number(RecordPosition(each.applied + 1)))
+        ShardInfo(each.id, each.parent, FINISHED if each.end else sequence_number(RecordPosition(each.applied + 1)))
         for each in await list_shards(table, stream, SHARDS_MAX, context)
     ]
     return Listing(shards, bool(stream.disabled))

@@ -11,7 +11,7 @@ import orjson
 from trizone.cluster.net.http_client import HttpAnswer, HttpError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
-from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Returned
+from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 from trizone.router.triggers.endpoint import ServiceEndpoint
 
 CALL_S: Final = 900.0
@@ -29,7 +29,7 @@ class InvokeSink:
     def __init__(self, settings: RouterSettings, clock: Clock) -> None:
         self._endpoint, self._clock = ServiceEndpoint.of(settings.lambda_endpoint, "lambda", settings), clock
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         """As `Sink.deliver`."""
         path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
         try:

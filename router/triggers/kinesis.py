@@ -14,7 +14,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found
 from trizone.dynamo.table import KINESIS_LABEL, KinesisDestination, Table, TableStream
-from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Record, Returned, batches
+from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, Record, RecordBatch, Returned, batches
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.context import RequestContext
@@ -144,7 +144,7 @@ class KinesisSink:
         self._accepted: dict[str, set[str]] = {}  # by shard: the sequence numbers in a batch that is not over
         self._is_failing = False
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         """`Raised` if the batch has a record that Kinesis will never take."""
         if (size := max(len(record.json) for record in batch.records)) > RECORD_BYTES_MAX:
             return Raised(f"A change has {size} bytes as a record, and Kinesis takes at most 1 MiB")

@@ -21,7 +21,7 @@ from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import prefix_end, row_key
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.triggers.failures import Failure
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.dynamo.values import Item, dump, load
 from trizone.router.context import RequestContext
 from trizone.router.replies import failure
@@ -56,14 +56,14 @@ class ProgressTable:
             await catalog.changes.create_table(
                 Table(0, "", 1, _TYPES, _KEYS, now, billing="PAY_PER_REQUEST", internal=PURPOSE)
             )
-        await self._put_progress(Progress(version=1, positions=positions), "attribute_not_exists(version)")
+        await self._put_progress(MappingProgress(version=1, positions=positions), "attribute_not_exists(version)")
 
-    async def load(self) -> Progress | None:
+    async def load(self) -> MappingProgress | None:
         """None if there is no row."""
         item = (await self._call(storage_pb2.Get(key=self._key(_PROGRESS), consistent=True))).item.item
-        return msgspec.json.decode(load(item)["body"]["S"], type=Progress) if item else None
+        return msgspec.json.decode(load(item)["body"]["S"], type=MappingProgress) if item else None
 
-    async def save(self, progress: Progress, holder: str) -> bool:
+    async def save(self, progress: MappingProgress, holder: str) -> bool:
         """As `Host.save`."""
         if not holder:
             return await self._put_progress(progress, "version = :v", {":v": {"N": str(progress.version - 1)}})
@@ -109,7 +109,7 @@ class ProgressTable:
                 if result.HasField("failure"):
                     raise failure(result)
 
-    async def _put_progress(self, progress: Progress, condition: str, values: Item | None = None) -> bool:
+    async def _put_progress(self, progress: MappingProgress, condition: str, values: Item | None = None) -> bool:
         fields: Item = {"owner": {"S": progress.owner}, "version": {"N": str(progress.version)}}
         put = self._put(_PROGRESS, progress, fields)
         compiled = compile_expressions(condition=condition, names=_NAMES if "#" in condition else None, values=values)

@@ -10,7 +10,7 @@ from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.lease import TAKEOVER_S
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.context import RequestContext
 from trizone.router.triggers.host import MappingHost
 from trizone.router.triggers.progress_table import ProgressTable
@@ -21,12 +21,12 @@ NO_ENDPOINT: Final = "PROBLEM: Nothing calls the function, because the setting l
 UNREADABLE: Final = "PROBLEM: The mapping's progress cannot be read"
 
 
-def has_live_owner(progress: Progress, context: RequestContext) -> bool:
+def has_live_owner(progress: MappingProgress, context: RequestContext) -> bool:
     """By this router's clock, so it is good for display only."""
     return bool(progress.owner) and context.clock.wall() - progress.saved_ms / 1000 < TAKEOVER_S
 
 
-def last_result(mapping: EventSourceMapping, progress: Progress, context: RequestContext) -> str:
+def last_result(mapping: EventSourceMapping, progress: MappingProgress, context: RequestContext) -> str:
     """Lambda's LastProcessingResult."""
     has_endpoint = context.settings is not None and context.settings.lambda_endpoint
     if mapping.enabled and not (mapping.local or has_endpoint or has_live_owner(progress, context)):
@@ -48,7 +48,7 @@ async def last_results(mappings: Sequence[EventSourceMapping], context: RequestC
     return await asyncio.gather(*map(load, mappings))
 
 
-async def lag_s(mapping: EventSourceMapping, progress: Progress, context: RequestContext) -> float | None:
+async def lag_s(mapping: EventSourceMapping, progress: MappingProgress, context: RequestContext) -> float | None:
     """The age of the oldest record that is not over. None if the stream is gone or cannot be read now."""
     host = MappingHost(context, mapping.uuid)
     try:

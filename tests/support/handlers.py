@@ -13,7 +13,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.launching import Up, trizone_command
-from trizone.dynamo.triggers.batches import Batch, NotCalled, Record, Returned
+from trizone.dynamo.triggers.batches import NotCalled, Record, RecordBatch, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.handlers.definition import ClusterAccess, find_handler
 from trizone.handlers.process_sink import ProcessSink
@@ -38,7 +38,7 @@ class Running:
         return lambda result, _seconds: isinstance(result, bytes) or self.errors.append(result)
 
     async def call(self, code=""):
-        return await self.sink.deliver(Batch(MAPPING, "shard", [Record.of("1", 0, b"", {"code": code})]))
+        return await self.sink.deliver(RecordBatch(MAPPING, "shard", [Record.of("1", 0, b"", {"code": code})]))
 
     async def result(self, code=""):
         outcome = await self.call(code)

@@ -12,13 +12,13 @@ from typing import Final, NamedTuple
 
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.backlog import first_waiting
-from trizone.cluster.consumer.consumer import Consumer
+from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Listing
 from trizone.cluster.consumer.term import Memory
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import OK, Progress
+from trizone.dynamo.triggers.progress import OK, MappingProgress
 from trizone.handlers.attachment import new_owner
 from trizone.handlers.thread_sink import ERRORS_KEPT, Function, ThreadSink
 from trizone.local.terminal import counted
@@ -43,7 +43,7 @@ class Problem(NamedTuple):
 class _Watched:
     mapping: EventSourceMapping
     host: MappingHost
-    progress: Progress
+    progress: MappingProgress
     listing: Listing | None = None
     is_behind: bool = True
 
@@ -58,7 +58,7 @@ class ClusterFunctions:
         self.is_closed = False
         self._router = router
         self._sinks: dict[str, ThreadSink] = {}
-        self._consumers: list[Consumer] = []
+        self._consumers: list[StreamConsumer] = []
         self._memory, self._tasks = Memory(), Tasks()
         self._reported: dict[str, tuple[int, set[str]]] = {}
         """By mapping: its count of dropped records, and the ids of its failures, at the last report."""
@@ -70,7 +70,7 @@ class ClusterFunctions:
         if uuid in self._sinks:
             raise ValueError("a function was added for this mapping before")
         sink = self._sinks[uuid] = ThreadSink(function, timeout_s)
-        consumer = Consumer(self._router.host(uuid), sink, self._router.context.clock, new_owner, self._memory)
+        consumer = StreamConsumer(self._router.host(uuid), sink, self._router.context.clock, new_owner, self._memory)
         self._consumers.append(consumer)
 
         async def run() -> None:

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Protocol
 
-from trizone.dynamo.triggers.batches import Batch, Outcome, Returned
+from trizone.dynamo.triggers.batches import Outcome, RecordBatch, Returned
 from trizone.handlers.child import HandlerProcess
 from trizone.handlers.code_watch import CodeWatch
 from trizone.handlers.definition import Handler
@@ -31,7 +31,7 @@ class HandlerObserver(Protocol):
         """A process could not load the handler."""
         ...
 
-    def calling(self, batch: Batch) -> Callable[[bytes | HandlerError, float], None]:
+    def calling(self, batch: RecordBatch) -> Callable[[bytes | HandlerError, float], None]:
         """A call begins. The result is called with how it ended, and its seconds."""
         ...
 
@@ -54,7 +54,7 @@ class ProcessSink:
         except HandlerError as error:
             self._observer.not_loaded(error)
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         """As `Sink.deliver`. A cancellation kills the process."""
         request_id, ended, began = str(uuid.uuid4()), None, 0.0
         try:

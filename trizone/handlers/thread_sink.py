@@ -15,7 +15,7 @@ from typing import Any, Final, TypeAlias
 
 import orjson
 
-from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Returned
+from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 from trizone.handlers.python_runner import Context, result_json
 from trizone.handlers.threads import in_daemon_thread
 
@@ -37,7 +37,7 @@ class ThreadSink:
         self._loop_lock = threading.Lock()
         self._coroutines: dict[str, Awaitable[object]] = {}
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         """As `Sink.deliver`. A thread cannot be killed, so a function that times out runs on."""
         async with self._slots:
             if not self._closed.done():

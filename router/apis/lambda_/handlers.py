@@ -12,7 +12,7 @@ import orjson
 from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.access.permissions import Arns
 from trizone.router.api import OperationSpec
 from trizone.router.apis.lambda_ import options
@@ -59,7 +59,7 @@ async def _create(body: Body, context: RequestContext) -> Body:
         if error.type == "ResourceNotFoundException":
             raise invalid(f"Stream not found: {mapping.stream_arn}") from None
         raise
-    return options.shown(mapping, _arns(context), status.last_result(mapping, Progress(), context), "Creating")
+    return options.shown(mapping, _arns(context), status.last_result(mapping, MappingProgress(), context), "Creating")
 
 
 async def _get(body: Body, context: RequestContext) -> Body:
@@ -96,7 +96,7 @@ async def _delete(body: Body, context: RequestContext) -> Body:
 
 async def _status(body: Body, context: RequestContext) -> Body:
     mapping = _named(body, context)
-    progress = await ProgressTable(context, mapping.uuid).load() or Progress()
+    progress = await ProgressTable(context, mapping.uuid).load() or MappingProgress()
     return {
         "LagSeconds": await status.lag_s(mapping, progress, context),
         "Owner": progress.owner,

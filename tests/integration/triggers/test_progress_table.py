@@ -8,7 +8,7 @@ from tests.support.launching import eventually
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import partition_hash
 from trizone.dynamo.triggers.failures import Failure
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.router.triggers import progress_table
 
 
@@ -26,10 +26,10 @@ def rows(trizone_cluster):
 
 def test_only_the_owner_saves_and_nobody_revives_a_deleted_row(rows):
     saves = [(2, "a", ""), (2, "b", ""), (4, "a", "a"), (3, "a", "a"), (5, "b", ""), (9, "a", "a"), (6, "", "b")]
-    results = [rows("save", Progress(version, owner), holder) for version, owner, holder in saves]
+    results = [rows("save", MappingProgress(version, owner), holder) for version, owner, holder in saves]
     assert results == [True, False, True, False, True, False, True]
     rows("delete")
-    assert (rows("save", Progress(1, "a"), ""), rows("load")) == (False, None)
+    assert (rows("save", MappingProgress(1, "a"), ""), rows("load")) == (False, None)
 
 
 def test_the_newest_failure_records_are_kept_also_across_a_split(rows, trizone_cluster, monkeypatch):
@@ -53,7 +53,7 @@ def test_leases_do_not_use_up_the_reserve_of_full_disks(rows, trizone_cluster, m
 
     def is_saved():
         try:
-            return rows("save", Progress(rows("load").version + 1, "a"), "")
+            return rows("save", MappingProgress(rows("load").version + 1, "a"), "")
         except ApiError:
             return False
 

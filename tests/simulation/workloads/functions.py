@@ -12,7 +12,7 @@ import orjson
 
 from tests.simulation.workloads.items import name_of, value_of
 from tests.simulation.workloads.streams import StreamedChange
-from trizone.dynamo.triggers.batches import Batch, NotCalled, Outcome, Raised, Returned
+from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 from trizone.dynamo.triggers.mappings import UNLIMITED
 
 POISON_SHARE = 0.03
@@ -46,7 +46,7 @@ class SimulatedFunction:
     def __init__(self, calls: dict[str, list[Invocation]], term_of: Callable[[str], int], random: Random) -> None:
         self._calls, self._term_of, self._random = calls, term_of, random
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         mapping, event, random = batch.mapping, orjson.loads(batch.event()), self._random
         call = Invocation(self._term_of(mapping.uuid), batch.shard, list(map(_sent, event["Records"])), event)
         self._calls[mapping.uuid].append(call)

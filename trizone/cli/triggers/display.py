@@ -10,7 +10,7 @@ from typing import Final
 
 import orjson
 
-from trizone.dynamo.triggers.batches import Batch, Record
+from trizone.dynamo.triggers.batches import Record, RecordBatch
 from trizone.dynamo.triggers.failures import RETRIES_EXHAUSTED, Failure
 from trizone.handlers.failure import HandlerError
 from trizone.local.terminal import counted, printable
@@ -49,7 +49,7 @@ class Display:
             self._load_error = str(error)
             self.say(f"The handler cannot be loaded, so records wait: {error}", error.details[-DETAILS_MAX:])
 
-    def calling(self, batch: Batch) -> Callable[[bytes | HandlerError, float], None]:
+    def calling(self, batch: RecordBatch) -> Callable[[bytes | HandlerError, float], None]:
         """As `HandlerObserver.calling`."""
         self._load_error, name, records = "", f"Batch {next(self._numbers)}", batch.records
         if not self._quiet:

@@ -15,7 +15,7 @@ from trizone.client.mapping_host import HostConnection
 from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient
 from trizone.cluster.consumer.backlog import first_waiting
-from trizone.cluster.consumer.consumer import Consumer
+from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Host, Sink
 from trizone.cluster.consumer.remote import remote_host
 from trizone.cluster.runtime import tasks
@@ -76,7 +76,7 @@ class Follower:
         """Ends only with CommandError or a cancellation, after which the mapping is handed over."""
         while True:
             host = self._host(self.mapping["UUID"])
-            consumer = Consumer(host, sink, SystemClock(), attachment.new_owner)
+            consumer = StreamConsumer(host, sink, SystemClock(), attachment.new_owner)
             running = tasks.start(consumer.run)
             try:
                 follow = await self._watch(host, consumer, running)
@@ -133,7 +133,9 @@ class Follower:
 
     # --- watching ---
 
-    async def _watch(self, host: Host, consumer: Consumer, running: asyncio.Task[Any]) -> Callable[[], Awaitable[str]]:
+    async def _watch(
+        self, host: Host, consumer: StreamConsumer, running: asyncio.Task[Any]
+    ) -> Callable[[], Awaitable[str]]:
         """Say what keeps batches from coming. Returns the way to the next mapping, once there is one."""
         while True:
             if running.done():
@@ -144,7 +146,7 @@ class Follower:
             if stream := await self._tolerantly(partial(self._look, host, consumer)):
                 return partial(self._follow, stream)
 
-    async def _look(self, host: Host, consumer: Consumer) -> str:
+    async def _look(self, host: Host, consumer: StreamConsumer) -> str:
         """The stream to follow, or "". Raises ApiError, TimeoutError and CommandError."""
         async with asyncio.timeout(SILENT_S):
             mapping = await host.mapping(None)

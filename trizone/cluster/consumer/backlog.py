@@ -8,12 +8,12 @@ from typing import Final
 from trizone.cluster.consumer.ports import Host, Listing
 from trizone.dynamo.triggers.batches import Record
 from trizone.dynamo.triggers.cursor import FINISHED, ShardCursor
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 
 READS_AT_ONCE: Final = 16
 
 
-async def first_waiting(host: Host, progress: Progress, listing: Listing) -> list[Record]:
+async def first_waiting(host: Host, progress: MappingProgress, listing: Listing) -> list[Record]:
     """Of each listed shard, the first record that is not over and that existed at the listing. Raises ApiError.
 
     With a fixed listing, an empty result means that all writes before it are handled.

@@ -31,7 +31,7 @@ RETRY_S: Final = 0.5
 _log = logging.getLogger(__name__)
 
 
-class Consumer:
+class StreamConsumer:
     """Any number may run for one mapping; one at a time delivers. `new_owner` returns a name that was never used."""
 
     def __init__(

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from trizone.cluster.consumer.ports import Host
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 
 RENEW_S: Final = 2.0
 HELD_S: Final = 5.0
@@ -40,7 +40,7 @@ class Lease:
         self._wanted = asyncio.Event()
         self._next_save = asyncio.Event()
 
-    async def acquire(self) -> Progress:
+    async def acquire(self) -> MappingProgress:
         """Wait until the lease is free, and take it."""
         seen, since = -1, 0.0
         while True:
@@ -54,7 +54,7 @@ class Lease:
                         return stored
             await asyncio.sleep(self._until_tick(LOOK_S))
 
-    async def keep(self, progress: Callable[[], Progress]) -> None:
+    async def keep(self, progress: Callable[[], MappingProgress]) -> None:
         """Save the progress when it is wanted or due. Returns once the lease is lost."""
         while True:
             with contextlib.suppress(TimeoutError):
@@ -82,11 +82,11 @@ class Lease:
         while self._clock.boottime() >= self._until:
             await self.saved()
 
-    async def release(self, progress: Progress) -> None:
+    async def release(self, progress: MappingProgress) -> None:
         """Save for the last time, so that the next owner need not wait. Raises ApiError."""
         await self._save(progress, "", self._owner)
 
-    async def _save(self, progress: Progress, owner: str, holder: str) -> bool:
+    async def _save(self, progress: MappingProgress, owner: str, holder: str) -> bool:
         self._version += 1
         began, now_ms = self._clock.boottime(), int(self._clock.wall() * 1000)
         is_saved = await self._host.save(replace(progress, version=self._version, owner=owner, saved_ms=now_ms), holder)

@@ -6,11 +6,11 @@ from typing import Final, Protocol
 
 import msgspec
 
-from trizone.dynamo.triggers.batches import Batch, Outcome, Record
-from trizone.dynamo.triggers.cursor import Shard
+from trizone.dynamo.triggers.batches import Outcome, Record, RecordBatch
+from trizone.dynamo.triggers.cursor import ShardInfo
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 
 WAIT_S: Final = 10.0
 """The longest wait of a host's method."""
@@ -19,11 +19,11 @@ WAIT_S: Final = 10.0
 class Listing(msgspec.Struct, frozen=True):
     """All shards of a stream. A disabled one gets no more."""
 
-    shards: list[Shard]
+    shards: list[ShardInfo]
     is_disabled: bool = False
 
 
-class Page(msgspec.Struct, frozen=True, omit_defaults=True):
+class RecordPage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Records of a shard, and the position after them, which is `FINISHED` at the end of a closed one.
 
     `at_head`: there were no newer records. `trimmed`: records at the wanted position may have expired. `faulty`: an
@@ -56,7 +56,7 @@ class Host(Protocol):
         """The stream's shards now."""
         ...
 
-    async def read(self, shard: str, position: str, limit: int) -> Page:
+    async def read(self, shard: str, position: str, limit: int) -> RecordPage:
         """Up to `limit` records and about 1 MB, from `position` on."""
         ...
 
@@ -64,11 +64,11 @@ class Host(Protocol):
         """Return True once a read from `position` may find something new, and False after `seconds`."""
         ...
 
-    async def load(self) -> Progress | None:
+    async def load(self) -> MappingProgress | None:
         """The stored progress. None if the mapping is being deleted."""
         ...
 
-    async def save(self, progress: Progress, holder: str) -> bool:
+    async def save(self, progress: MappingProgress, holder: str) -> bool:
         """Store it if `holder` owns an earlier version, or without a holder if it follows the stored version."""
         ...
 
@@ -84,6 +84,6 @@ class Host(Protocol):
 class Sink(Protocol):
     """Where batches go. It is called once at a time for each shard and lane, and must end each call in bounded time."""
 
-    async def deliver(self, batch: Batch) -> Outcome:
+    async def deliver(self, batch: RecordBatch) -> Outcome:
         """Call the function, or send the records."""
         ...

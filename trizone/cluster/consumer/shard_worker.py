@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults
 from trizone.cluster.consumer.term import Term
-from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Batch, Outcome, Record, Returned, batches, lanes
+from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Outcome, Record, RecordBatch, Returned, batches, lanes
 from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
 from trizone.dynamo.triggers.delivery import Delivery
 from trizone.dynamo.triggers.failures import TRIMMED, Failure
@@ -188,7 +188,7 @@ class ShardWorker:
     async def _call(self, delivery: Delivery) -> Outcome:
         term, window = self._term, self._window
         members = {} if window is None else window.members(is_final=not delivery.records)
-        batch = Batch(self._mapping, self._shard, delivery.records, members)
+        batch = RecordBatch(self._mapping, self._shard, delivery.records, members)
         faults = await term.patiently(term.host.injected) if self._is_faulty else InjectedFaults()
         if faults.delay_s:
             await asyncio.sleep(faults.delay_s)

@@ -10,14 +10,14 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from trizone.cluster.consumer.lease import Lease
-from trizone.cluster.consumer.ports import Host, Page, Sink
+from trizone.cluster.consumer.ports import Host, RecordPage, Sink
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.triggers.batches import Batch, Outcome
+from trizone.dynamo.triggers.batches import Outcome, RecordBatch
 from trizone.dynamo.triggers.cursor import ShardCursor
 from trizone.dynamo.triggers.filters import compile_filters
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import CALL_FAILED, OK, READ_FAILED, Progress
+from trizone.dynamo.triggers.progress import CALL_FAILED, OK, READ_FAILED, MappingProgress
 
 OWN_BYTES: Final = 1 << 20
 MAPPING_BYTES_MAX: Final = 32 << 20
@@ -52,7 +52,7 @@ class Term:
         sink: Sink,
         clock: Clock,
         lease: Lease,
-        stored: Progress,
+        stored: MappingProgress,
         memory: Memory,
     ) -> None:
         self.mapping, self.host, self.clock, self.lease = mapping, host, clock, lease
@@ -77,7 +77,7 @@ class Term:
 
     # --- status ---
 
-    def progress(self) -> Progress:
+    def progress(self) -> MappingProgress:
         """What to store."""
         stored, (error, error_ms) = self._stored, self._error
         return replace(
@@ -137,7 +137,7 @@ class Term:
         self._held_bytes += size
         self._memory.held += size
 
-    async def read(self, shard: str, position: str) -> Page:
+    async def read(self, shard: str, position: str) -> RecordPage:
         """The next page. Without room it is small, so that shards which fail stop no others. Raises ApiError."""
         async with self._reads:
             if not self.has_room:
@@ -150,7 +150,7 @@ class Term:
 
     # --- calls ---
 
-    async def call(self, batch: Batch) -> Outcome:
+    async def call(self, batch: RecordBatch) -> Outcome:
         """Deliver a batch while the lease holds. Never returns after `end_calls`."""
         async with self._call_slots:
             await self.lease.held()

@@ -35,7 +35,7 @@ class HttpAnswer(NamedTuple):
     body: bytes
 
 
-class _Connection(NamedTuple):
+class _HttpStreams(NamedTuple):
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
 
@@ -53,7 +53,7 @@ class HttpClient:
         self.url, self.authority, self.prefix = url.rstrip("/"), parts.netloc, parts.path.rstrip("/")
         self._tls = (trusted or _system_trust()) if parts.scheme == "https" else None
         self._address = parts.hostname, parts.port or (443 if self._tls else 80)
-        self._idle: dict[_Connection, asyncio.TimerHandle] = {}
+        self._idle: dict[_HttpStreams, asyncio.TimerHandle] = {}
 
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes, seconds: float
@@ -83,11 +83,11 @@ class HttpClient:
         for connection in list(self._idle):
             self._expire(connection)
 
-    def _expire(self, connection: _Connection) -> None:
+    def _expire(self, connection: _HttpStreams) -> None:
         self._idle.pop(connection).cancel()
         connection.writer.transport.abort()
 
-    async def _connect(self) -> _Connection:
+    async def _connect(self) -> _HttpStreams:
         while self._idle:
             connection, timer = self._idle.popitem()
             timer.cancel()
@@ -96,7 +96,7 @@ class HttpClient:
             connection.writer.transport.abort()
         try:
             async with asyncio.timeout(CONNECT_S):
-                return _Connection(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
+                return _HttpStreams(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
         except (OSError, UnicodeError) as error:
             reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
             raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None

@@ -29,7 +29,7 @@ class Record(msgspec.Struct, frozen=True, array_like=True):
         return cls(sequence, time_ms, crc32(keys), msgspec.Raw(orjson.dumps(shown)).copy())  # orjson allocates more
 
 
-class Batch(msgspec.Struct, frozen=True):
+class RecordBatch(msgspec.Struct, frozen=True):
     """The records of one call. `window` has the event's members for a tumbling window."""
 
     mapping: EventSourceMapping

@@ -19,7 +19,7 @@ FINISHED: Final = "finished"
 """The position after the last record of a closed shard."""
 
 
-class Shard(msgspec.Struct, frozen=True, omit_defaults=True):
+class ShardInfo(msgspec.Struct, frozen=True, omit_defaults=True):
     """A listed shard. `head` is the position after its newest record, or `FINISHED` if it is closed."""
 
     id: str
@@ -27,7 +27,7 @@ class Shard(msgspec.Struct, frozen=True, omit_defaults=True):
     head: str = FINISHED
 
 
-def latest(shards: Iterable[Shard]) -> dict[str, str]:
+def latest(shards: Iterable[ShardInfo]) -> dict[str, str]:
     """The positions that skip all records which these shards have."""
     shards = list(shards)
     cursor = ShardCursor({shard.id: shard.head for shard in shards})
@@ -42,7 +42,7 @@ class ShardCursor:
         self.positions = dict(positions)
         self._parents: dict[str, str] = {}
 
-    def update(self, shards: Iterable[Shard]) -> None:
+    def update(self, shards: Iterable[ShardInfo]) -> None:
         """Take a new list of all shards, and drop the marks that say nothing any more."""
         self._parents = parents = {shard.id: shard.parent for shard in shards}
         children = Counter(parents.values())

@@ -19,7 +19,7 @@ ERROR_LENGTH_MAX: Final = 1_000
 
 
 @dataclass(slots=True)
-class _Part:
+class _Attempted:
     records: Sequence[Record]
     attempts: int = 0
     pause_s: float = 0.0
@@ -32,7 +32,7 @@ class Delivery:
 
     def __init__(self, mapping: EventSourceMapping, shard: str, records: Sequence[Record]) -> None:
         self._mapping, self._shard = mapping, shard
-        self._parts = deque(map(_Part, list(batches(records, mapping.batch_size)) or [[]]))
+        self._parts = deque(map(_Attempted, list(batches(records, mapping.batch_size)) or [[]]))
         self._request_id = ""
         self.error = ""
         """Why the last call did not succeed in full."""
@@ -95,7 +95,7 @@ class Delivery:
     def _halve(self) -> None:
         records = self._parts.popleft().records
         middle = (len(records) + 1) // 2
-        self._parts.extendleft((_Part(records[middle:]), _Part(records[:middle])))
+        self._parts.extendleft((_Attempted(records[middle:]), _Attempted(records[:middle])))
 
     def _give_up(self, count: int, condition: str, now_ms: int) -> Failure:
         part = self._parts[0]

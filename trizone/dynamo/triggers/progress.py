@@ -12,7 +12,7 @@ CALL_FAILED: Final = "PROBLEM: Function call failed"
 READ_FAILED: Final = "PROBLEM: The stream cannot be read"
 
 
-class Progress(msgspec.Struct, frozen=True, omit_defaults=True):
+class MappingProgress(msgspec.Struct, frozen=True, omit_defaults=True):
     """`version` rises with each save, and the `owner` saves every few seconds. An empty one has released the lease.
 
     `positions` are those of a `ShardCursor`. `result` is Lambda's LastProcessingResult: a problem that lasts in any

@@ -13,14 +13,14 @@ from msgspec.structs import replace
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.consumer import lease, term
-from trizone.cluster.consumer.consumer import Consumer
-from trizone.cluster.consumer.ports import InjectedFaults, Listing, Page
+from trizone.cluster.consumer.consumer import StreamConsumer
+from trizone.cluster.consumer.ports import InjectedFaults, Listing, RecordPage
 from trizone.cluster.consumer.remote import answer, remote_host
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.triggers.batches import Raised, Record, Returned
-from trizone.dynamo.triggers.cursor import Shard
+from trizone.dynamo.triggers.cursor import ShardInfo
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.triggers.progress import Progress
+from trizone.dynamo.triggers.progress import MappingProgress
 
 CLOCK = SimulatedClock()
 OWNERS = count()
@@ -32,7 +32,7 @@ class World:
     def __init__(self, shards=1, **options):
         self.current = EventSourceMapping("u", "arn:table/t/stream/s", "f", **options)
         self.records = {str(number): [] for number in range(shards)}
-        self.progress, self.failures, self.calls = Progress(version=1), [], []
+        self.progress, self.failures, self.calls = MappingProgress(version=1), [], []
         self.function = lambda _event: Returned(b'{"state":{}}')
         self.parent, self.closed = "", []
         self.call_s, self.trimmed, self.faults, self.read_bytes = 0.0, 0, None, 0
@@ -49,7 +49,7 @@ class World:
                 raise unavailable("cut off")
             return await answer(self, method, body)
 
-        consumer = Consumer(remote_host(send), self, CLOCK, lambda: f"owner {next(OWNERS)}")
+        consumer = StreamConsumer(remote_host(send), self, CLOCK, lambda: f"owner {next(OWNERS)}")
         return consumer, asyncio.ensure_future(consumer.run())
 
     def batches(self):
@@ -66,7 +66,7 @@ class World:
 
     async def shards(self):
         heads = {shard: f"{len(records):06d}" for shard, records in self.records.items()}
-        return Listing([*self.closed, *(Shard(shard, self.parent, head) for shard, head in heads.items())])
+        return Listing([*self.closed, *(ShardInfo(shard, self.parent, head) for shard, head in heads.items())])
 
     async def read(self, shard, position, limit):
         start = max(int(position or 0), self.trimmed)
@@ -74,7 +74,7 @@ class World:
         self.read_bytes += sum(len(record.json) for record in found)
         end, trimmed = start + len(found), bool(position) and int(position) < self.trimmed
         lacks_start, is_faulty = not position and self.trimmed > 0, self.faults is not None
-        return Page(found, f"{end:06d}", end == len(self.records[shard]), trimmed, is_faulty, lacks_start)
+        return RecordPage(found, f"{end:06d}", end == len(self.records[shard]), trimmed, is_faulty, lacks_start)
 
     async def wait(self, shard, position, seconds):
         return await until(lambda: len(self.records[shard]) > int(position), seconds)
@@ -181,7 +181,7 @@ async def test_records_that_grow_too_old_are_given_up_while_the_function_fails()
 async def test_records_that_expired_unread_leave_a_failure_record():
     world = World()
     world.write(5)
-    world.progress, world.trimmed = Progress(version=1, positions={"0": "000001"}), 3
+    world.progress, world.trimmed = MappingProgress(version=1, positions={"0": "000001"}), 3
     world.start()
     await asyncio.sleep(1)
     assert [(each.condition, each.first_sequence) for each in world.failures] == [("RecordsTrimmed", "000001")]
@@ -191,8 +191,8 @@ async def test_records_that_expired_unread_leave_a_failure_record():
 @pytest.mark.parametrize(
     ("positions", "closed", "trimmed", "losses"),
     [
-        ({"p": "finished"}, [Shard("p")], 0, 0),
-        ({"p": "finished"}, [Shard("p")], 3, 1),
+        ({"p": "finished"}, [ShardInfo("p")], 0, 0),
+        ({"p": "finished"}, [ShardInfo("p")], 3, 1),
         ({"older": "finished"}, [], 0, 1),
         ({}, [], 3, 0),
     ],
@@ -201,7 +201,7 @@ async def test_records_that_expired_unread_leave_a_failure_record():
 async def test_a_gap_before_a_child_shard_is_a_loss_unless_the_mapping_is_new(positions, closed, trimmed, losses):
     world = World()
     world.write(5)
-    world.progress, world.trimmed = Progress(version=1, positions=positions), trimmed
+    world.progress, world.trimmed = MappingProgress(version=1, positions=positions), trimmed
     world.parent, world.closed = "p", closed
     world.start()
     await asyncio.sleep(1)

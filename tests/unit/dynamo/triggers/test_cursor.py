@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from trizone.dynamo.triggers.cursor import FINISHED, OLDEST, Shard, ShardCursor, latest
+from trizone.dynamo.triggers.cursor import FINISHED, OLDEST, ShardCursor, ShardInfo, latest
 
 # a rolled over into b, which split into c and d; x has always been open.
-SHARDS = [Shard("a"), Shard("b", "a"), Shard("c", "b", "7"), Shard("d", "b", "8"), Shard("x", "", "9")]
+SHARDS = [
+    ShardInfo("a"),
+    ShardInfo("b", "a"),
+    ShardInfo("c", "b", "7"),
+    ShardInfo("d", "b", "8"),
+    ShardInfo("x", "", "9"),
+]
 
 
 def cursor_at(positions, shards=SHARDS):
@@ -41,10 +47,10 @@ def test_an_unfinished_shard_that_has_expired_holds_back_its_distant_descendants
 
 
 def test_positions_do_not_grow_with_rollovers():
-    shards, cursor = [Shard("0")], ShardCursor()
+    shards, cursor = [ShardInfo("0")], ShardCursor()
     for number in range(1, 200):
         cursor.positions[shards[-1].id] = FINISHED
-        shards.append(Shard(str(number), shards[-1].id))
+        shards.append(ShardInfo(str(number), shards[-1].id))
         cursor.update(shards)
         assert cursor.ready() == {str(number): OLDEST}
     assert cursor.positions == {"198": FINISHED}
