@@ -133,8 +133,8 @@ class ActionButton(TextElement):
             self.props["aria-disabled"] = disabled
 
     async def press(self) -> None:
-        """Run the handler, which may be asynchronous."""
-        if self._allowed and not self._running and inspect.isawaitable(result := self._handler()):
+        """Run the handler. Only coroutines are awaited: awaiting the result of `dialog.close` opens it again."""
+        if self._allowed and not self._running and inspect.iscoroutine(result := self._handler()):
             self._running = True
             self.allow(self._allowed)
             try:
