@@ -6,8 +6,8 @@ Several writers place, change and cancel orders while a reader sums the stream. 
 one that resumes from its checkpoints. The final sums must match the table; otherwise the exit code is 1. The table is
 deleted at the end.
 
-The reader keeps the rules of the Kinesis Client Library: shards are found by DescribeStream, a shard is read only when
-its parent is finished, and a checkpoint is the sequence number of the last record that is in the aggregate.
+StreamReader keeps the rules of the Kinesis Client Library: shards are found by DescribeStream, a shard is read only
+when its parent is finished, and a checkpoint is the sequence number of the last record that is in the aggregate.
 """
 
 from __future__ import annotations
@@ -24,13 +24,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import boto3
+from botocore import xform_name
+
+from trizone.streams import StreamReader
 
 WRITERS = 4
 CHANGES_PER_WRITER = 60
 CUSTOMERS = ("ada", "grace", "edsger")
 RECORDS_PER_READER = 20
 PAUSE_SECONDS = 0.05
-FINISHED = "finished"
 
 
 def connect(service: str, endpoint: str) -> Any:
@@ -50,7 +52,7 @@ class Totals:
 
     by_customer: Counter[str] = field(default_factory=Counter)
     checkpoints: dict[str, str] = field(default_factory=dict)
-    """By shard: the sequence number of the last record in it, or `FINISHED`."""
+    """By shard: the sequence number of the last record in it, or "finished"."""
     records: int = 0
 
     def take(self, shard: str, record: dict[str, Any]) -> None:
@@ -67,52 +69,17 @@ class Reader:
     """Follows all shards of a stream, starting at the previous reader's checkpoints."""
 
     def __init__(self, streams: Any, arn: str, totals: Totals) -> None:
-        self._streams = streams
-        self._arn = arn
         self._totals = totals
-        self._iterators: dict[str, str] = {}
+        self._stream = StreamReader(
+            lambda operation, request: getattr(streams, xform_name(operation))(**request), arn, totals.checkpoints
+        )
 
     def read(self) -> int:
         """Read from every eligible shard. Returns the number of records."""
         before = self._totals.records
-        shards = self._shards()
-        for shard in shards:
-            name, parent = shard["ShardId"], shard.get("ParentShardId", "")
-            parent_done = parent not in {other["ShardId"] for other in shards} or self._is_finished(parent)
-            if parent_done and not self._is_finished(name):
-                self._read_shard(name)
-        return self._totals.records - before
-
-    def _is_finished(self, shard: str) -> bool:
-        return self._totals.checkpoints.get(shard) == FINISHED
-
-    def _shards(self) -> list[dict[str, Any]]:
-        shards: list[dict[str, Any]] = []
-        start: dict[str, str] = {}
-        while True:
-            page = self._streams.describe_stream(StreamArn=self._arn, **start)["StreamDescription"]
-            shards += page["Shards"]
-            if "LastEvaluatedShardId" not in page:
-                return shards
-            start = {"ExclusiveStartShardId": page["LastEvaluatedShardId"]}
-
-    def _read_shard(self, shard: str) -> None:
-        answer = self._streams.get_records(ShardIterator=self._iterators.get(shard) or self._begin(shard))
-        for record in answer["Records"]:
+        for shard, record in self._stream.read():
             self._totals.take(shard, record)
-        following = answer.get("NextShardIterator")
-        if following is None:
-            self._totals.checkpoints[shard] = FINISHED
-        else:
-            self._iterators[shard] = following
-
-    def _begin(self, shard: str) -> str:
-        place: dict[str, str] = {"ShardIteratorType": "TRIM_HORIZON"}
-        if (checkpoint := self._totals.checkpoints.get(shard)) is not None:
-            place = {"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": checkpoint}
-        answer = self._streams.get_shard_iterator(StreamArn=self._arn, ShardId=shard, **place)
-        iterator: str = answer["ShardIterator"]
-        return iterator
+        return self._totals.records - before
 
 
 def create_table(dynamodb: Any) -> tuple[str, str]:

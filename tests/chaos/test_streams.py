@@ -135,7 +135,7 @@ async def test_a_stream_tells_everything_once_though_leaders_are_killed(
             pass
         items = (await asyncio.to_thread(dynamodb.scan, TableName=table, ConsistentRead=True))["Items"]
     assert_told(history, load, {item["order"]["S"]: item for item in items})
-    assert list(history.checkpoints.values()).count(stream_aggregate.FINISHED) == closed
+    assert list(history.checkpoints.values()).count("finished") == closed
     report.say(f"streams: {history.records} records over {KILLS} kills, {closed} splits, {len(load.acknowledged)} puts")
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 from trizone.console.model.actions import ApiAction, Json
@@ -10,6 +9,8 @@ from trizone.console.model.cells import Cells, GridCell, badge, time_text
 from trizone.console.model.paging import Send
 from trizone.console.model.values import key_text, value_text
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.triggers.cursor import latest
+from trizone.streams import StreamReader
 
 RECORDS_KEPT: Final = 100
 READ_LIMIT: Final = 1_000
@@ -17,62 +18,37 @@ READ_LIMIT: Final = 1_000
 CHANGES_SHOWN: Final = 5
 
 
-class StreamTail:
+class StreamTail(StreamReader):
     """A shard with more new records than one read returns is resumed at its end, which sets `skipped`."""
 
     def __init__(self, send: Send, arn: str) -> None:
+        super().__init__(lambda operation, request: send(ApiAction(operation, request)), arn)
         self.records: list[Json] = []
         self.skipped = False
-        self._send = send
-        self._arn = arn
         self._busy: dict[str, bool] = {}
-        self._iterators: dict[str, str | None] = {}
 
     def poll(self) -> None:
         """Read each shard once. Raises ApiError, after which the next poll continues."""
-        if not self._iterators or None in self._iterators.values():
-            self._open_shards()
-        for shard, iterator in self._iterators.items():
-            self._iterators[shard] = self._read(shard, iterator)
+        self.checkpoints = self.checkpoints or latest(self._list())
+        new: list[Json] = []
+        try:
+            new.extend(record for _, record in self.read())
+        finally:
+            records = sorted(
+                [*new[::-1], *self.records], key=lambda each: -each["dynamodb"]["ApproximateCreationDateTime"]
+            )
+            self.records = records[:RECORDS_KEPT]
 
-    def _open_shards(self) -> None:
-        shards, known = list(self._shards()), self._iterators
-        if known:
-            new = [each for each in shards if known.get(each.get("ParentShardId", ""), "") is None]
-        else:
-            new = [each for each in shards if "EndingSequenceNumber" not in each["SequenceNumberRange"]]
-        replaced = {each.get("ParentShardId") for each in new}
-        opened = {each["ShardId"]: self._iterator(each["ShardId"], "TRIM_HORIZON") for each in new}
-        self._iterators = {shard: at for shard, at in known.items() if shard not in replaced} | opened
-
-    def _shards(self) -> Iterator[Json]:
-        request = {"StreamArn": self._arn}
-        while True:
-            described = self._send(ApiAction("DescribeStream", request))["StreamDescription"]
-            yield from described["Shards"]
-            if not (last := described.get("LastEvaluatedShardId")):
-                return
-            request["ExclusiveStartShardId"] = last
-
-    def _iterator(self, shard: str, kind: str) -> str | None:
-        request = {"StreamArn": self._arn, "ShardId": shard, "ShardIteratorType": kind}
-        return self._send(ApiAction("GetShardIterator", request)).get("ShardIterator")
-
-    def _read(self, shard: str, iterator: str | None) -> str | None:
-        if iterator is None:
-            return None
+    def _page(self, shard: str, limit: int = 0) -> tuple[list[Json], str | None]:
         limit = RECORDS_KEPT if self._busy.get(shard) else READ_LIMIT
         try:
-            response = self._send(ApiAction("GetRecords", {"ShardIterator": iterator, "Limit": limit}))
+            records, following = super()._page(shard, limit)
         except ApiError as error:
             if error.type not in ("ExpiredIteratorException", "TrimmedDataAccessException"):
                 raise
-            return self._skip(shard)
-        self._busy[shard] = len(response["Records"]) >= RECORDS_KEPT
-        following = self._skip(shard) if len(response["Records"]) == limit else response.get("NextShardIterator")
-        records = [*reversed(response["Records"]), *self.records]
-        self.records = sorted(records, key=lambda each: -each["dynamodb"]["ApproximateCreationDateTime"])[:RECORDS_KEPT]
-        return following
+            return [], self._skip(shard)
+        self._busy[shard] = len(records) >= RECORDS_KEPT
+        return records, self._skip(shard) if len(records) == limit else following
 
     def _skip(self, shard: str) -> str | None:
         self.skipped = True
