@@ -10,6 +10,7 @@ from typing import Final
 
 from trizone.cli.table_files.schema import schema_of
 from trizone.client.cluster_client import ClusterClient
+from trizone.client.mappings import MappingClient
 from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys
@@ -35,6 +36,7 @@ class ConsoleSession:
         self.variables = {"AWS_REGION": region} | dict(zip(CREDENTIAL_VARIABLES, credentials, strict=True))
         self.monitor = ClusterMonitor(ClusterClient(endpoint, self.variables))
         self._client = RouterClient(endpoint, self.variables, interactive=True)
+        self.mappings = MappingClient(self._client)
 
     def close(self) -> None:
         """Forget the credentials, so that pages that are still open lose their access."""

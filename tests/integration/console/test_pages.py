@@ -295,7 +295,7 @@ def test_every_page_fits_a_phone_and_keeps_the_theme(page, url, api):
     visit(page, url)
     press(page, "Theme")
     expect(page.locator(".body--dark")).to_have_count(1)
-    tabs = [f"/tables/{name}/{tab}" for tab in ("items", "overview", "capacity", "stream", "backups")]
+    tabs = [f"/tables/{name}/{tab}" for tab in ("items", "overview", "capacity", "stream", "triggers", "backups")]
     for path in ("/", "/tables", "/backups", *tabs, "/tables/<img src=x onerror=window.ran=1>"):
         visit(page, url + path)
         expect(page.locator(".body--dark")).to_have_count(1)

@@ -12,7 +12,7 @@ from trizone.cluster.catalog.splits import DELETED_MARK
 
 UNKNOWN: Final = "–"
 _GOOD: Final = {"ok", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
-_BAD: Final = {"no leader", "no majority", "killed", "down", "failed", "remove"}
+_BAD: Final = {"no leader", "no majority", "killed", "down", "failed", "failing", "enable_failed", "remove"}
 
 
 class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -66,11 +66,16 @@ class CellGrid:
         self._entries = list(entries)
         self._turn(0)
 
+    @property
+    def page(self) -> slice:
+        """Which entries are visible."""
+        return slice(self._page * self._page_rows, (self._page + 1) * self._page_rows)
+
     def _turn(self, pages: int) -> None:
         count = len(self._entries)
         self._page = max(0, min(self._page + pages, (count - 1) // self._page_rows))
-        start = self._page * self._page_rows
-        rows = [self._row_of(entry) for entry in self._entries[start : start + self._page_rows]]
+        start = self.page.start
+        rows = [self._row_of(entry) for entry in self._entries[self.page]]
         if rows != self._shown:
             self._shown = rows
             self._table.rows = [{"id": number} | _fields(row) for number, row in enumerate(rows)]

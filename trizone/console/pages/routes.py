@@ -19,9 +19,12 @@ from trizone.console.pages.sign_in import sign_in_page
 from trizone.console.pages.stream import stream_tab
 from trizone.console.pages.table_header import TABS, TableHeader
 from trizone.console.pages.tables import tables_page
+from trizone.console.pages.triggers import triggers_tab
 from trizone.console.sign_ins import SignIns
 
-_TABS: Final = dict(zip(TABS, (items_tab, overview_tab, capacity_tab, stream_tab, backups_tab), strict=True))
+_TABS: Final = dict(
+    zip(TABS, (items_tab, overview_tab, capacity_tab, stream_tab, triggers_tab, backups_tab), strict=True)
+)
 RESPONSE_S: Final = 180.0
 """Longer than the client's own timeouts, whose errors say more."""
 

@@ -14,7 +14,7 @@ from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.widgets import ActionButton, box, link_tabs, show_state, text
 
-TABS: Final = ("Items", "Overview", "Capacity", "Stream", "Backups")
+TABS: Final = ("Items", "Overview", "Capacity", "Stream", "Triggers", "Backups")
 REFRESH_S: Final = 0.8
 
 

@@ -1,0 +1,63 @@
+"""Reads a table's triggers for an open page, with the user's own credentials."""
+
+from __future__ import annotations
+
+import contextlib
+from itertools import islice
+from typing import Final
+
+from trizone.console.model.actions import ApiAction, Json
+from trizone.console.model.trigger_view import TableTriggers, refusal_text
+from trizone.console.session import ConsoleSession
+from trizone.dynamo.errors import ApiError
+from trizone.handlers.attachment import function_of, table_of
+
+FAILURES_SHOWN: Final = 100
+READS_PER_SEARCH: Final = 15
+"""Mappings of the table's earlier streams are found only among all of the cluster's, so that list is read rarely."""
+
+
+class TriggerWatch:
+    """`chosen` is the UUID of the mapping whose failure records are read; without one it is the first."""
+
+    def __init__(self, session: ConsoleSession, table: str) -> None:
+        self.chosen = ""
+        self._session, self._client, self._table = session, session.mappings, table
+        self._streams: set[str] = set()
+        self._reads = 0
+
+    def read(self, stream: str, visible: slice) -> TableTriggers:
+        """`stream` is the table's newest. A status reads every shard, so only visible rows get one. Raises ApiError."""
+        destinations = self._destinations()
+        try:
+            mappings = self._mappings(stream)
+        except ApiError as error:
+            if error.status >= 500 or error.type == "ThrottlingException":
+                raise
+            return TableTriggers(destinations, refusal=refusal_text(error))
+        if not mappings:
+            return TableTriggers(destinations)
+        chosen = next((each for each in mappings if each["UUID"] == self.chosen), mappings[0])
+        for each in {each["UUID"]: each for each in (chosen, *mappings[visible])}.values():
+            with contextlib.suppress(ApiError):  # denied, or deleted meanwhile
+                each.update(self._client.status(each["UUID"]))
+        try:
+            failures = list(islice(self._client.failures(chosen["UUID"]), FAILURES_SHOWN))
+        except ApiError as error:
+            return TableTriggers(destinations, mappings, chosen, failures_refusal=error.message)
+        return TableTriggers(destinations, mappings, chosen, failures)
+
+    def _mappings(self, stream: str) -> list[Json]:
+        if self._reads % READS_PER_SEARCH:
+            streams = (self._streams | {stream}) - {""}
+            found = [each for arn in streams for each in self._client.listed(EventSourceArn=arn)]
+        else:
+            found = [each for each in self._client.listed() if table_of(each) == self._table]
+        self._streams, self._reads = {each["EventSourceArn"] for each in found}, self._reads + 1
+        return sorted(found, key=lambda each: (function_of(each), each["EventSourceArn"]))
+
+    def _destinations(self) -> list[Json] | None:
+        action = ApiAction("DescribeKinesisStreamingDestination", {"TableName": self._table})
+        with contextlib.suppress(ApiError):
+            return list(self._session.send(action).get("KinesisDataStreamDestinations", ()))
+        return None
