@@ -8,6 +8,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from trizone.router.service import Router
+from trizone.router.triggers.metrics import trigger_metrics
 
 
 class RouterMetrics(Collector):
@@ -47,6 +48,7 @@ class RouterMetrics(Collector):
             waits.add_metric((outcome,), count)
         yield waits
         yield from _overload(router)
+        yield from trigger_metrics(router.triggers.runners, router.catalog.topology)
         yield _gauge("connections", "Open connections of clients.", router.connections)
         yield _gauge("calls_outstanding", "Calls to storage nodes under way.", router.executor.outstanding)
         yield _gauge("catalog_version", "Version of the catalog in use.", router.catalog.topology.version)

@@ -353,3 +353,29 @@ spec:
           annotations:
             summary: "{{ $labels.receiving_region }} takes no changes of {{ $labels.table }}: clocks differ by more than a minute"
             runbook_url: docs/using/troubleshooting.md#trizoneregionclockahead
+
+    - name: trizone-triggers
+      rules:
+        - alert: TrizoneTriggerLag
+          expr: max by (kind, table, target, mapping) (trizone_router_trigger_lag_seconds) > 300
+          for: 5m
+          labels: { severity: ticket }
+          annotations:
+            summary: "{{ $labels.target }} is {{ $value | humanizeDuration }} behind the changes of {{ $labels.table }}"
+            runbook_url: docs/using/troubleshooting.md#trizonetriggerlag
+        - alert: TrizoneTriggerDropsRecords
+          expr: sum by (kind, table, target, mapping) (increase(trizone_router_trigger_records_dropped_total[15m])) > 0
+          labels: { severity: ticket }
+          annotations:
+            summary: "Changes of {{ $labels.table }} were given up and will not reach {{ $labels.target }}"
+            runbook_url: docs/using/troubleshooting.md#trizonetriggerdropsrecords
+        # Only an owner reports lag, so a mapping without one needs its own alert.
+        - alert: TrizoneTriggerUnowned
+          expr: >-
+            max by (region, kind) (trizone_router_triggers_enabled * on (instance) group_left (region) instance:trizone:info)
+            - sum by (region, kind) (trizone_router_triggers_owned * on (instance) group_left (region) instance:trizone:info) > 0
+          for: 5m
+          labels: { severity: ticket }
+          annotations:
+            summary: "No router of {{ $labels.region }} delivers {{ $value }} of its {{ $labels.kind }} triggers"
+            runbook_url: docs/using/troubleshooting.md#trizonetriggerunowned

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,11 @@ from tests.integration.monitoring import (
     targets_of,
     values_of,
 )
+from tests.support.invoke_server import InvokeServer
 from tests.support.launching import eventually, running
+from trizone.client.mappings import MappingClient
+from trizone.client.router_client import RouterClient
+from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
 
 ROOT = Path(__file__).parents[2]
@@ -39,9 +44,14 @@ def metrics_named_in_the_docs() -> set[str]:
 @pytest.mark.timeout(240)
 def test_every_panel_has_data(tmp_path: Path) -> None:
     data = tmp_path / "cluster"
-    with running("--port", "0", "--data", str(data), "--regions", f"{EAST},{WEST}", "--throttling", "dynamodb") as up:
+    options = ("--port", "0", "--data", str(data), "--regions", f"{EAST},{WEST}", "--throttling", "dynamodb")
+    with InvokeServer() as server, running(*options, "--set", f"lambda_endpoint={server.url}") as up:
         client = client_of(up.endpoint())
         make_table(client)
+        server.functions["idle"] = lambda _: None
+        stream = client.describe_table(TableName=TABLE)["Table"]["LatestStreamArn"]
+        with closing(RouterClient(parse_endpoint(client.meta.endpoint_url))) as router:
+            MappingClient(router).create(EventSourceArn=stream, FunctionName="idle", StartingPosition="LATEST")
         for kind in ("throttle", "conflict"):
             Faults(client.meta.endpoint_url, ("any", "any")).add(kind, next=1)
         with pytest.raises(client.exceptions.TransactionConflictException):

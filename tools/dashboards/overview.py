@@ -186,6 +186,27 @@ OVERVIEW = Board(
             ),
         ),
         (
+            "Triggers",
+            (
+                Panel(
+                    "Trigger lag",
+                    "The age of the oldest change that waits for a function or for Kinesis.",
+                    (Query("max by (table, target) (trizone_router_trigger_lag_seconds)", "{{table}} to {{target}}"),),
+                    unit="s",
+                ),
+                Panel(
+                    "Trigger deliveries",
+                    "Each second. Dropped records are not tried again.",
+                    tuple(
+                        Query(
+                            f"sum(rate(trizone_router_trigger_{name}_total[$__rate_interval]))", name.replace("_", " ")
+                        )
+                        for name in ("records_handled", "records_dropped", "failed_calls")
+                    ),
+                ),
+            ),
+        ),
+        (
             "Processes",
             (
                 Panel(

@@ -1,7 +1,7 @@
 # Whole situations: outages in which series disappear, several regions, and routine work that must raise no alert.
 rule_files: [../trizone.rules.yml]
 evaluation_interval: 1m
-group_eval_order: [trizone-recorded, trizone-serving, trizone-replicas, trizone-nodes, trizone-control, trizone-regions]
+group_eval_order: [trizone-recorded, trizone-serving, trizone-replicas, trizone-nodes, trizone-control, trizone-regions, trizone-triggers]
 tests:
   - name: All routers stop and leave DNS
     interval: 1m

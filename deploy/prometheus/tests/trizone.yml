@@ -2,7 +2,7 @@
 # tests/integration/test_alerts.py.
 rule_files: [../trizone.rules.yml]
 evaluation_interval: 1m
-group_eval_order: [trizone-recorded, trizone-serving, trizone-replicas, trizone-nodes, trizone-control, trizone-regions]
+group_eval_order: [trizone-recorded, trizone-serving, trizone-replicas, trizone-nodes, trizone-control, trizone-regions, trizone-triggers]
 tests:
   - name: TrizonePartitionWithoutLeader fires
     interval: 1m
@@ -748,4 +748,75 @@ tests:
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneRegionClockAhead
+        exp_alerts: []
+  - name: TrizoneTriggerLag fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_trigger_lag_seconds{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "600x7 stale" }
+      - { series: 'trizone_router_trigger_lag_seconds{instance="r2",kind="lambda",table="orders",target="count",mapping="m"}', values: "_x8 600x10" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerLag
+        exp_alerts:
+          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m }
+            exp_annotations:
+              summary: "count is 10m 0s behind the changes of orders"
+              runbook_url: docs/using/troubleshooting.md#trizonetriggerlag
+  - name: TrizoneTriggerLag stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_trigger_lag_seconds{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x6 600x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerLag
+        exp_alerts: []
+  - name: TrizoneTriggerDropsRecords fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_trigger_records_dropped_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x5 1x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerDropsRecords
+        exp_alerts:
+          - exp_labels: { severity: ticket, kind: lambda, table: orders, target: count, mapping: m }
+            exp_annotations:
+              summary: "Changes of orders were given up and will not reach count"
+              runbook_url: docs/using/troubleshooting.md#trizonetriggerdropsrecords
+  - name: TrizoneTriggerDropsRecords stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_trigger_records_dropped_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "7x5 0x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerDropsRecords
+        exp_alerts: []
+  - name: TrizoneTriggerUnowned fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_info{instance="r1",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_router_triggers_enabled{instance="r1",kind="lambda"}', values: "3x20" }
+      - { series: 'trizone_router_triggers_owned{instance="r1",kind="lambda"}', values: "0x20" }
+      - { series: 'trizone_router_info{instance="r2",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_router_triggers_enabled{instance="r2",kind="lambda"}', values: "3x20" }
+      - { series: 'trizone_router_triggers_owned{instance="r2",kind="lambda"}', values: "0x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerUnowned
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: us-east-1, kind: lambda }
+            exp_annotations:
+              summary: "No router of us-east-1 delivers 3 of its lambda triggers"
+              runbook_url: docs/using/troubleshooting.md#trizonetriggerunowned
+  - name: TrizoneTriggerUnowned stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_router_info{instance="r1",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_router_triggers_enabled{instance="r1",kind="lambda"}', values: "3x20" }
+      - { series: 'trizone_router_triggers_owned{instance="r1",kind="lambda"}', values: "1x20" }
+      - { series: 'trizone_router_info{instance="r2",region="us-east-1"}', values: "1x20" }
+      - { series: 'trizone_router_triggers_enabled{instance="r2",kind="lambda"}', values: "3x20" }
+      - { series: 'trizone_router_triggers_owned{instance="r2",kind="lambda"}', values: "2x20" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TrizoneTriggerUnowned
         exp_alerts: []

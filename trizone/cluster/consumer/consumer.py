@@ -42,14 +42,16 @@ class StreamConsumer:
         self._memory = memory or Memory()
         self.term: Term | None = None
         """Set while this consumer owns the mapping."""
-        self._mapping: EventSourceMapping | None = None
+        self.mapping: EventSourceMapping | None = None
+        self._last_term: Term | None = None
+        self._earlier_counts: dict[str, int] = {}
         self._is_outdated = asyncio.Event()
         self._versions, self._terms = Tasks(), Tasks()
 
     async def run(self) -> None:
         """Returns when the mapping is deleted. After a cancellation, `close` hands the mapping over."""
-        while (changed := await self._changed(self._mapping)) is not None:
-            before, self._mapping = self._mapping, changed
+        while (changed := await self._changed(self.mapping)) is not None:
+            before, self.mapping = self.mapping, changed
             if before is None:
                 self._versions.restarting("trigger", self._serve_each_version)
             elif not changed.delivers_like(before):
@@ -61,12 +63,19 @@ class StreamConsumer:
         await self._versions.stop()
         await self._hand_over(FINISH_S)
 
+    def counts(self) -> dict[str, int]:
+        """`handled`, `dropped` and `failed_calls`, summed over all its terms."""
+        return {
+            name: self._earlier_counts.get(name, 0) + (getattr(self._last_term, name) if self._last_term else 0)
+            for name in ("handled", "dropped", "failed_calls")
+        }
+
     async def _serve_each_version(self) -> None:
-        while self._mapping is not None:
+        while self.mapping is not None:
             self._is_outdated.clear()
             self._terms = Tasks()
-            if self._mapping.enabled:
-                self._terms.restarting("trigger", partial(self._own_again_and_again, self._mapping))
+            if self.mapping.enabled:
+                self._terms.restarting("trigger", partial(self._own_again_and_again, self.mapping))
             await self._is_outdated.wait()
             await self._hand_over(None)  # a function goes on after its caller has left, and could overtake its repeat
 
@@ -97,6 +106,7 @@ class StreamConsumer:
             lease, workers = Lease(self._host, self._clock, self._new_owner()), Tasks()
             stored = await lease.acquire()
             self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, stored, self._memory)
+            self._earlier_counts, self._last_term = self.counts(), term
             try:
                 workers.restarting("trigger_shards", _Lineage(term, workers).follow)
                 await lease.keep(term.progress)
