@@ -77,6 +77,9 @@ class Feature(IntEnum):
     """Event source mappings and Kinesis destinations, the internal table of their progress, and reads of a stream that
     wait for a record."""
 
+    STACKS = 18
+    """Stacks and the internal table of their state, scheduled scaling, and the settings of single replicas."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""
