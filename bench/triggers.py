@@ -100,7 +100,7 @@ class Bench:
     async def rate(self) -> None:
         """One mapping with default options, on items of 1 KB."""
         arn, count = self._table("rate"), self._records
-        await self._fill(0)
+        print(f"without a mapping: {count / await self._fill(0):,.0f} writes a second")
         settle(self._pids)
         began = time.monotonic()
         self._map(arn, "rate", StartingPosition="TRIM_HORIZON")
@@ -127,6 +127,7 @@ class Bench:
         for number in range(BAD_MAPPINGS):
             self._map(arn, f"hangs-{number}", StartingPosition="TRIM_HORIZON")
             self._map(arn, f"fails-{number}", StartingPosition="TRIM_HORIZON")
+        await asyncio.sleep(IDLE_S / 2)  # until the pauses between retries have grown
         print(f"beside {BAD_MAPPINGS} that hang and {BAD_MAPPINGS} that fail:", await self._delays("shared", "shared"))
 
     def _table(self, name: str) -> str:
