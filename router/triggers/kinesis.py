@@ -141,15 +141,17 @@ class KinesisSink:
 
     def __init__(self, client: KinesisClient) -> None:
         self._client = client
-        self._accepted: dict[str, set[str]] = {}  # by shard: the sequence numbers in a batch that is not over
+        self._accepted: dict[str, dict[str, Record]] = {}
+        """By shard and sequence number, for a batch that is not over. Records that were read again, after another
+        owner has had the lease, are other objects and are all sent."""
         self._is_failing = False
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
         """`Raised` if the batch has a record that Kinesis will never take."""
         if (size := max(len(record.json) for record in batch.records)) > RECORD_BYTES_MAX:
             return Raised(f"A change has {size} bytes as a record, and Kinesis takes at most 1 MiB")
-        accepted = self._accepted.setdefault(batch.shard, set())
-        left = [record for record in batch.records if record.sequence not in accepted]
+        accepted = self._accepted.setdefault(batch.shard, {})
+        left = [record for record in batch.records if accepted.get(record.sequence) is not record]
         try:
             for records in batches(left, RECORDS_MAX, REQUEST_BYTES_MAX):
                 await self._put(stream_name(batch.mapping.function_arn), records, accepted)
@@ -168,13 +170,13 @@ class KinesisSink:
         """Close its connections."""
         self._client.close()
 
-    async def _put(self, name: str, records: Sequence[Record], accepted: set[str]) -> None:
+    async def _put(self, name: str, records: Sequence[Record], accepted: dict[str, Record]) -> None:
         errors = await self._client.put_records(name, [(f"{each.key:08x}", memoryview(each.json)) for each in records])
         failed: dict[int, KinesisError] = {}
         for record, error in zip(records, errors, strict=True):
             if error is not None:
                 failed.setdefault(record.key, error)
             elif record.key not in failed:
-                accepted.add(record.sequence)
+                accepted[record.sequence] = record
         if failed:
             raise next(iter(failed.values()))

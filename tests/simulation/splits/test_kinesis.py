@@ -129,7 +129,8 @@ def test_after_partial_failures_only_the_affected_items_are_repeated_and_end_on_
 def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
     async def story(table):
         router = table.regions.clusters[EAST].routers[0]
-        await begin(table)
+        with patch("tests.simulation.harness.splitting_table.STREAM", {"StreamEnabled": False}):
+            await begin(table)
         if bound == "never read":
             await router.crash()
             await table.regions.start()
@@ -149,6 +150,19 @@ def test_the_backlog_is_bounded_and_its_loss_is_shown(kinesis, caplog, bound):
 
     run_splitting(story, EAST, **{} if bound == "space" else {"stream_retention": 20})
     assert any("will not reach Kinesis" in message for message in caplog.messages)
+
+
+def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
+    async def story(table):
+        await begin(table)
+        kinesis.is_down = True
+        await table.write(ITEMS)
+        with patch.object(DiskSpace, "is_low", True):
+            await asyncio.sleep(135)
+        kinesis.is_down = False
+        await table.regions.until(lambda: all(1 in versions(kinesis)[name] for name in table.written))
+
+    run_splitting(story, EAST)
 
 
 def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
