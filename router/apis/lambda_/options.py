@@ -42,7 +42,7 @@ _NOT_SENT: Final = "User action. Trizone sends nothing to the failure destinatio
 def function_arn(name: str, arns: Arns) -> str:
     """The one spelling of a function's name, partial ARN or ARN, with its version or alias."""
     parts = _FUNCTION.fullmatch(name)
-    if parts is None:
+    if parts is None or re.match(r"function:[^$]", parts["name"]):  # a server would take that for a partial ARN
         raise invalid("FunctionName must be a function's name or ARN, optionally with a version or alias.")
     # Functions are called by name, so an ARN of another account would be a second spelling that evades policies.
     if parts["region"] not in (None, arns.region) or parts["account"] not in (None, arns.account_id):

@@ -1,6 +1,6 @@
 """The permissions of Lambda's operations.
 
-Routers read a mapping's stream without a role. So whoever chooses the function must be allowed to read the stream.
+Routers read a mapping's stream without a role. So whoever chooses what is sent where must be allowed to read it.
 """
 
 from __future__ import annotations
@@ -35,8 +35,14 @@ def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
             yield AccessRequest(action, mapping_arn(uuid, arns), is_known=False)
             return
         yield _with_function(action, mapping_arn(uuid, arns), mapping.function_arn)
-        if "FunctionName" in body and (new := function_arn(body["FunctionName"], arns)) != mapping.function_arn:
-            yield _with_function(action, mapping_arn(uuid, arns), new)
+        function = function_arn(body["FunctionName"], arns) if "FunctionName" in body else mapping.function_arn
+        if function != mapping.function_arn:
+            yield _with_function(action, mapping_arn(uuid, arns), function)
+        if (
+            function != mapping.function_arn
+            or "FilterCriteria" in body
+            or (body.get("Enabled") and not mapping.enabled)
+        ):
             yield from _reading(mapping.stream_arn, arns)
 
 

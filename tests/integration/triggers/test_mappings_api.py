@@ -227,5 +227,9 @@ def test_policies_apply_to_a_signed_user(monkeypatch):
         user.tag_resource(Resource=own["EventSourceMappingArn"], Tags={"a": "b"})
         user.update_event_source_mapping(UUID=own["UUID"], FunctionName="mine")
         assert "dynamodb:DescribeStream" in failure(add, api=user, stream=closed, function="mine")[1]
-        assert failure(user.update_event_source_mapping, UUID=other, FunctionName="mine")[0] == "AccessDeniedException"
+        user.update_event_source_mapping(UUID=other, Enabled=False)
+        for change in ({"FunctionName": "mine"}, {"FilterCriteria": {}}, {"Enabled": True}):
+            assert failure(user.update_event_source_mapping, UUID=other, **change)[0] == "AccessDeniedException"
+        disguised = "000000000000:function:function:secret"
+        assert "FunctionName must" in failure(add, api=user, stream=readable, function=disguised)[1]
         assert failure(user.get_event_source_mapping, UUID=str(uuid4()))[0] == "ResourceNotFoundException"
