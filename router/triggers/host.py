@@ -7,7 +7,7 @@ from math import ceil
 from typing import Any, Final, Protocol
 
 from trizone.cluster.catalog.mappings import MAPPINGS
-from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, RecordPage
+from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults, Listing, ShardRecords
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import resource_not_found, unavailable
 from trizone.dynamo.table import Table, TableStream
@@ -91,7 +91,7 @@ class MappingHost:
         """As `Host.shards`."""
         return await listing_of(*await self.stream(await self._existing()), self.context)
 
-    async def read(self, shard: str, position: str, limit: int) -> RecordPage:
+    async def read(self, shard: str, position: str, limit: int) -> ShardRecords:
         """As `Host.read`."""
         mapping = await self._existing()
         page, show = await self._read(mapping, shard, position, limit)
@@ -102,7 +102,7 @@ class MappingHost:
         faulty = self._faults is not None and self._faults.affects(mapping.table_name)
         following = FINISHED if page.next is None else sequence_number(page.next)
         trimmed = page.trimmed or (page.lacks_start and self.starts_at_creation)
-        return RecordPage(records, following, page.at_head, trimmed, faulty, page.lacks_start)
+        return ShardRecords(records, following, page.at_head, trimmed, faulty, page.lacks_start)
 
     async def wait(self, shard: str, position: str, seconds: float) -> bool:
         """As `Host.wait`."""

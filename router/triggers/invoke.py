@@ -36,7 +36,7 @@ class InvokeSink:
             return judge(await self._endpoint.post(path, _HEADERS, batch.event(), self._clock.wall(), CALL_S))
         except HttpError as error:
             # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
-            return Raised(str(error)) if error.timed_out else NotCalled(str(error))
+            return Raised(str(error)) if error.past_limit else NotCalled(str(error))
 
     def close(self) -> None:
         """Close the connections."""

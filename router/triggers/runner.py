@@ -10,7 +10,7 @@ from typing import Final, Protocol, runtime_checkable
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Host, Sink
-from trizone.cluster.consumer.term import Memory
+from trizone.cluster.consumer.term import SharedLimits
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.router.context import RequestContext
 
@@ -37,7 +37,7 @@ class ConsumerRunner:
         self._name, self._context, self._wanted, self._open = name, context, wanted, open_
         self.consumers: dict[str, StreamConsumer] = {}
         self._sinks: dict[str, Sink] = {}
-        self._memory = Memory()
+        self._shared = SharedLimits()
         self._tasks = Tasks()
 
     def start(self) -> None:
@@ -58,7 +58,7 @@ class ConsumerRunner:
             for id_ in self._wanted(catalog.topology):
                 if id_ not in self.consumers:
                     host, self._sinks[id_] = self._open(id_)
-                    self.consumers[id_] = StreamConsumer(host, self._sinks[id_], clock, self._new_owner, self._memory)
+                    self.consumers[id_] = StreamConsumer(host, self._sinks[id_], clock, self._new_owner, self._shared)
                     self._tasks.restarting("trigger_mapping", partial(self._run, id_))
             epoch, version = catalog.topology.at
             await catalog.wait_for(epoch, version + 1, WATCH_S)

@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import os
-import ssl
 from collections import ChainMap
 from collections.abc import Mapping
 from typing import Final
 
-import orjson
-
-from trizone.client.router_client import signed_headers
+from trizone.client.router_client import error_in, signed_headers, trusting
 from trizone.client.target import Endpoint
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.cluster.consumer.ports import WAIT_S
 from trizone.cluster.net.http_client import HttpClient, HttpError
-from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.errors import unavailable
 
 ANSWER_S: Final = 3 * WAIT_S
 
@@ -26,7 +23,7 @@ class HostConnection:
     def __init__(self, endpoint: Endpoint, variables: Mapping[str, str]) -> None:
         self.environment = ChainMap(dict(variables), os.environ)
         self.ca_bundle = self.environment.get("AWS_CA_BUNDLE", "") if endpoint.scheme == "https" else ""
-        trusted = ssl.create_default_context(cafile=self.ca_bundle) if self.ca_bundle else None
+        trusted = trusting(self.ca_bundle) if self.ca_bundle else None
         self._http = HttpClient(str(endpoint), trusted)
 
     async def send(self, uuid: str, method: str, body: bytes, *, signed: bool = True) -> bytes:
@@ -39,12 +36,7 @@ class HostConnection:
             raise unavailable(str(error)) from None
         if answer.status == 200:
             return answer.body
-        try:
-            refusal = orjson.loads(answer.body)
-            kind, message = refusal["__type"].rpartition("#")[2], refusal.get("message") or refusal["Message"]
-        except (ValueError, LookupError, TypeError, AttributeError):
-            kind, message = "HttpError", f"{self._http.url} answers with HTTP status {answer.status}"
-        raise ApiError(kind, str(message), status=answer.status)
+        raise error_in(answer.status, answer.body)
 
     def close(self) -> None:
         """Close the idle connections."""

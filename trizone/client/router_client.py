@@ -231,24 +231,33 @@ class RouterClient:
             return content
         if status in (200, 202):
             raise validation(f"The server at {self.endpoint} does not answer as DynamoDB does")
-        try:
-            error = orjson.loads(content)
-            kind = error["__type"].rpartition("#")[2]
-            message = error.get("message") or error.get("Message") or kind
-        except (ValueError, LookupError, TypeError, AttributeError):
-            kind, message = "HttpError", f"The server answers with HTTP status {status}"
-        raise ApiError(kind, str(message), status=status)
+        raise error_in(status, content)
 
     def _connection(self, endpoint: Endpoint, timeout_s: float) -> http.client.HTTPConnection:
         """It opens when it is first used."""
         if endpoint.scheme == "http":
             return http.client.HTTPConnection(endpoint.host, endpoint.port, timeout=timeout_s)
-        bundle = self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE") or None
-        try:
-            trusted = ssl.create_default_context(cafile=bundle)
-        except OSError as error:
-            raise SetupError(f"{bundle}, which AWS_CA_BUNDLE names, cannot be read: {error.strerror}.") from None
+        trusted = trusting(self.variables.get("AWS_CA_BUNDLE") or os.environ.get("AWS_CA_BUNDLE", ""))
         return http.client.HTTPSConnection(endpoint.host, endpoint.port, timeout=timeout_s, context=trusted)
+
+
+def trusting(bundle: str) -> ssl.SSLContext:
+    """Trusts the authorities in this file, or the system's. Raises SetupError."""
+    try:
+        return ssl.create_default_context(cafile=bundle or None)
+    except OSError as error:
+        raise SetupError(f"{bundle}, which AWS_CA_BUNDLE names, cannot be read: {error.strerror}.") from None
+
+
+def error_in(status: int, content: bytes) -> ApiError:
+    """The error that an answer stands for."""
+    try:
+        error = orjson.loads(content)
+        kind = error["__type"].rpartition("#")[2]
+        message = error.get("message") or error.get("Message") or kind
+    except (ValueError, LookupError, TypeError, AttributeError):
+        kind, message = "HttpError", f"The server answers with HTTP status {status}"
+    return ApiError(kind, str(message), status=status)
 
 
 def client_error(error: ApiError, advice: str = "") -> ClientError:

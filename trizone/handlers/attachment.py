@@ -49,7 +49,6 @@ def members_of(options: MappingOptions) -> dict[str, Any]:
         **{member: options.get(name, default) for name, (member, default) in _MEMBERS.items()},
         "FunctionResponseTypes": ["ReportBatchItemFailures"] if options.get("report_item_failures") else [],
         "FilterCriteria": {"Filters": [{"Pattern": each} for each in patterns]} if patterns else {},
-        "Enabled": True,
     }
 
 
@@ -66,11 +65,14 @@ def find(router: RouterClient, stream: str, function: str) -> dict[str, Any] | N
     return next(MappingClient(router).listed(EventSourceArn=stream, FunctionName=function), None)
 
 
-def stream_of(router: RouterClient, table: str, *, enable: bool = False) -> str:
-    """The ARN of the table's enabled stream, or "". With `enable`, a table without one gets one with both images."""
+def stream_of(router: RouterClient, table: str, *, enable: bool = False, if_new: bool = False) -> str:
+    """The ARN of the table's enabled stream, or "". With `enable`, a table without one gets one with both images.
+
+    `if_new` spares a table whose stream somebody has disabled.
+    """
     described = router.call("DescribeTable", TableName=table)["Table"]
     if not described.get("StreamSpecification", {}).get("StreamEnabled"):
-        if not enable:
+        if not enable or (if_new and "LatestStreamArn" in described):
             return ""
         wanted = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
         described = router.call("UpdateTable", TableName=table, StreamSpecification=wanted)["TableDescription"]
@@ -84,7 +86,7 @@ def table_of(mapping: Mapping[str, Any]) -> str:
 
 def function_of(mapping: Mapping[str, Any]) -> str:
     """With its version or alias."""
-    return str(mapping["FunctionArn"].rpartition(":function:")[2])
+    return str(mapping["FunctionArn"].split(":", 6)[-1])
 
 
 def function_name_for(text: str) -> str:

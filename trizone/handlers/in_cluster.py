@@ -14,7 +14,7 @@ from trizone.cluster.catalog.mappings import MAPPINGS
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Listing
-from trizone.cluster.consumer.term import Memory
+from trizone.cluster.consumer.term import SharedLimits
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
@@ -29,6 +29,8 @@ PAUSE_MIN_S: Final = 0.001
 PAUSE_MAX_S: Final = 0.05
 AFTER_ERROR_S: Final = 1.0
 """How long a wait goes on after an error, so that the next wait does not raise the errors of the same writes."""
+
+_NONE_REPORTED: Final[tuple[MappingProgress, set[str]]] = (MappingProgress(), set())
 
 
 class Problem(NamedTuple):
@@ -59,9 +61,9 @@ class ClusterFunctions:
         self._router = router
         self._sinks: dict[str, ThreadSink] = {}
         self._consumers: list[StreamConsumer] = []
-        self._memory, self._tasks = Memory(), Tasks()
-        self._reported: dict[str, tuple[int, set[str]]] = {}
-        """By mapping: its count of dropped records, and the ids of its failures, at the last report."""
+        self._shared, self._tasks = SharedLimits(), Tasks()
+        self._reported: dict[str, tuple[MappingProgress, set[str]]] = {}
+        """By mapping: its progress, and the ids of its failures, at the last report."""
 
     def serve(self, uuid: str, function: Function, timeout_s: float) -> None:
         """Deliver the mapping's batches until it is deleted. Raises ValueError."""
@@ -69,13 +71,18 @@ class ClusterFunctions:
             raise ValueError("the cluster was reset meanwhile")
         if uuid in self._sinks:
             raise ValueError("a function was added for this mapping before")
+        context = self._router.context
+        mapping = MAPPINGS.get(context.catalog.topology.records, uuid)
+        if mapping and not mapping.local and context.settings and context.settings.lambda_endpoint:
+            raise ValueError("the router sends this mapping's batches to lambda_endpoint")
         sink = self._sinks[uuid] = ThreadSink(function, timeout_s)
-        consumer = StreamConsumer(self._router.host(uuid), sink, self._router.context.clock, new_owner, self._memory)
+        consumer = StreamConsumer(self._router.host(uuid), sink, context.clock, new_owner, self._shared)
         self._consumers.append(consumer)
 
         async def run() -> None:
             await consumer.run()
-            sink.close()
+            self._consumers.remove(consumer)
+            self._sinks.pop(uuid).close()
 
         self._tasks.restarting("trigger_function", run)
 
@@ -96,8 +103,10 @@ class ClusterFunctions:
                 while await self._catch_up(watched, limit) and cascade:
                     rounds += 1
                 is_late = False
-        if failed := [each for each in watched.values() if self._has_news(each)]:
-            return [await self._failure(each) for each in failed][0]  # noqa: RUF015 (all count as reported)
+        if self.is_closed:
+            return Problem("The cluster was reset or closed during the wait")
+        if failed := next(filter(self._has_news, watched.values()), None):
+            return await self._failure(failed)
         return self._timeout(list(watched.values()), seconds, rounds) if is_late else None
 
     async def _catch_up(self, watched: dict[str, _Watched], limit: asyncio.Timeout) -> bool:
@@ -109,9 +118,9 @@ class ClusterFunctions:
         while not self.is_closed:
             try:
                 await self._load(watched, anew=unlisted)
-                for uuid, each in list(watched.items()):
-                    if each.is_behind and not await self._look(each):
-                        del watched[uuid]
+                for each in watched.values():
+                    if each.is_behind:
+                        await self._look(each)
                 unlisted = False
                 if not any(each.is_behind for each in watched.values()):
                     return has_waited
@@ -125,37 +134,37 @@ class ClusterFunctions:
 
     async def _load(self, watched: dict[str, _Watched], *, anew: bool) -> None:
         mappings = MAPPINGS.all(self._router.context.catalog.topology.records)
-        for uuid in list(mappings.keys() | watched.keys() if anew else watched):
+        for uuid in list(watched | mappings if anew else watched):
             mapping, host = mappings.get(uuid), self._router.host(uuid)
-            if mapping is None or not mapping.enabled or (progress := await host.load()) is None:
+            if mapping is None or (progress := await host.load()) is None:
                 watched.pop(uuid, None)
             elif anew:
-                watched[uuid] = _Watched(mapping, host, progress)
+                watched[uuid] = _Watched(mapping, host, progress, is_behind=mapping.enabled)
             else:
                 watched[uuid].progress = progress
+                watched[uuid].is_behind &= mapping.enabled
 
-    async def _look(self, each: _Watched) -> bool:
-        """False if the stream is gone."""
+    async def _look(self, each: _Watched) -> None:
         try:
             each.listing = each.listing or await each.host.shards()
             each.is_behind = bool(await first_waiting(each.host, each.progress, each.listing))
         except ApiError as error:
             if error.type != "ResourceNotFoundException":
                 raise
-            return False
-        return True
+            each.is_behind = False  # the stream is gone
 
     def _has_news(self, each: _Watched) -> bool:
-        return each.progress.dropped > self._reported.get(each.mapping.uuid, (0,))[0]
+        return each.progress.failures > self._reported.get(each.mapping.uuid, _NONE_REPORTED)[0].failures
 
     async def _failure(self, each: _Watched) -> Problem:
         uuid, failures = each.mapping.uuid, []
-        count, known = self._reported.get(uuid, (0, set()))
+        before, known = self._reported.get(uuid, _NONE_REPORTED)
         with suppress(ApiError):
             failures = await each.host.rows.failures(ERRORS_KEPT)
-        self._reported[uuid] = each.progress.dropped, {failure.id for failure in failures}
+        self._reported[uuid] = each.progress, {failure.id for failure in failures}
         new, errors = [failure for failure in reversed(failures) if failure.id not in known], self._errors(each)
-        text = f"{each} has dropped {counted(each.progress.dropped - count, 'record')}"
+        dropped = each.progress.dropped - before.dropped
+        text = f"{each} has dropped {counted(dropped, 'record')}" if dropped else f"{each} has failed"
         error = next((errors[failure.request_id] for failure in new if failure.request_id in errors), None)
         return Problem(text if error else f"{text}: {(new and new[0].error) or each.progress.error}", error)
 

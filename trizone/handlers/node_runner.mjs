@@ -79,9 +79,13 @@ function call(handler, event, headers) {
       fail: reject,
     };
     // As on Lambda, a handler that neither returns a promise nor calls back is done when it has nothing left to do.
-    process.removeAllListeners("beforeExit").once("beforeExit", () => resolve(null));
+    let whenIdle = () => resolve(null);
+    process.removeAllListeners("beforeExit").once("beforeExit", () => whenIdle());
     const result = handler(event, context, callback);
-    if (typeof result?.then === "function") result.then(resolve, reject);
+    if (typeof result?.then === "function") {
+      whenIdle = () => reject(new Error("The handler's promise was never settled"));
+      result.then(resolve, reject);
+    }
   });
 }
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog.mappings import API_PATH as MAPPINGS_PATH
+from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.local.ports import HOST
 from trizone.router.http.content_coding import decompress
 from trizone.router.http.server import BODY_MAX
@@ -85,10 +86,17 @@ class _Forwarder(BaseHTTPRequestHandler):
         self._respond(answer)
 
     def do_PUT(self) -> None:
-        self.do_POST()
+        self._for_triggers(self.do_POST)
 
     def do_DELETE(self) -> None:
-        self.do_GET()
+        self._for_triggers(self.do_GET)
+
+    def _for_triggers(self, forward: Callable[[], None]) -> None:
+        """Other such requests could clear the scenario's faults."""
+        if self.path.startswith((HOST_PATH, MAPPINGS_PATH)):
+            forward()
+        else:
+            self.send_error(501)
 
     def _forward(self, body: bytes) -> tuple[http.client.HTTPResponse, bytes] | None:
         headers = {

@@ -17,6 +17,7 @@ from tests.support.handlers import (
     put,
 )
 from tests.support.launching import eventually
+from trizone import Cluster
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.faults.model import TRIGGER_KINDS
 from trizone.cluster.features import Feature
@@ -79,6 +80,35 @@ def test_a_wait_raises_the_functions_exception_once(client, triggers):
     assert raised.value.__notes__ == ["The trigger picky of the table orders has dropped 2 records."]
     put(client, "good")
     triggers.wait()
+
+
+def test_each_failure_is_raised_even_of_a_disabled_mapping_or_a_windows_last_call(trizone_cluster, client, triggers):
+    def at_the_end(event, _):
+        if event["isFinalInvokeForWindow"]:
+            raise KeyError("window")
+        return {"state": {}}
+
+    api, uuid = trizone_cluster.client("lambda"), triggers.add("orders", lambda *_: 1 / 0)
+    put(client, "a")
+    eventually(lambda: "PROBLEM" in api.get_event_source_mapping(UUID=uuid)["LastProcessingResult"])
+    api.update_event_source_mapping(UUID=uuid, Enabled=False)
+    triggers.add("orders", at_the_end, tumbling_window=1, starting_position="TRIM_HORIZON")
+    with pytest.raises(ZeroDivisionError):
+        triggers.wait()
+    with pytest.raises(KeyError, match="window"):
+        triggers.wait()
+    triggers.wait()
+
+
+def test_a_mapping_that_the_router_runs_cannot_be_served():
+    with Cluster(settings={"lambda_endpoint": "http://127.0.0.1:1"}) as cluster:  # no record, so no call
+        create(client := cluster.client())
+        stream = client.describe_table(TableName="orders")["Table"]["LatestStreamArn"]
+        cluster.client("lambda").create_event_source_mapping(
+            EventSourceArn=stream, FunctionName="audit", StartingPosition="LATEST"
+        )
+        with pytest.raises(ValueError, match="lambda_endpoint"):
+            cluster.triggers.add("orders", print, function_name="audit")
 
 
 def test_a_failure_that_a_retry_overcomes_is_not_raised(client, triggers):

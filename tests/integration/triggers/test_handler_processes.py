@@ -114,6 +114,7 @@ async def test_errors_of_node_handlers(tmp_path):
         assert run.lines == ["seen"]
         assert (await run.call("throw new RangeError('far')")).error == "RangeError: far"
         assert "app.js:1" in run.errors[-1].details[0]
+        assert "never settled" in (await run.call("new Promise(() => {})")).error
         assert (await run.call("done('no')")).error == "string: no"
         assert (await run.call("setTimeout(() => { throw new Error('late') })")).error == "Error: late"
         (tmp_path / "app.js").unlink()

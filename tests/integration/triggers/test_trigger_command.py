@@ -121,6 +121,17 @@ def test_a_killed_command_leaves_no_child(trizone_cluster, trizone_client):
     eventually(lambda: is_gone(pid))
 
 
+def test_a_running_commands_options_and_a_disabled_stream_are_left_alone(trizone_cluster, trizone_client, capsys):
+    create(trizone_client, stream=False)
+    with trigger_run(trizone_cluster.endpoint, "--enable-stream") as first:
+        put(trizone_client, "a")
+        first.line_with("saw a")
+        second = command(trizone_cluster, capsys, "run", "orders", "--handler", "app.handler", "--retries", "0")
+        assert "runs this mapping with other options" in second[1]
+        trizone_client.update_table(TableName="orders", StreamSpecification={"StreamEnabled": False})
+        first.line_with("has no stream any more")
+
+
 def test_what_keeps_it_from_starting(trizone_cluster, trizone_client, capsys):
     create(trizone_client, stream=False)
     for table, problem in (("orders", "add --enable-stream"), ("absent", "not found")):

@@ -210,7 +210,7 @@ def filters_ignored():
     def unfiltered(initialize):
         def changed(self, *arguments):
             initialize(self, *arguments)
-            self.matches = None
+            self._matches = None
 
         return changed
 

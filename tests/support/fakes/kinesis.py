@@ -45,7 +45,7 @@ class FakeKinesis:
     async def post(self, _path, headers, body, _now, _seconds):
         """In place of `ServiceEndpoint.post`."""
         if self.is_down:
-            raise HttpError("the server cannot be reached", was_sent=False)
+            raise HttpError("the server cannot be reached")
         status, answer = self.answer(headers["x-amz-target"], body)
         return HttpAnswer(status, {}, json.dumps(answer).encode())
 

@@ -65,7 +65,7 @@ class Follower:
         else:
             found = existing
         if found.get("Local") and wanted.uuid is None:
-            found = await _ask(self._client.update, found["UUID"], **attachment.members_of(options))
+            found = await self._with_options(found)
         elif options:
             raise CommandError(f"The mapping {found['UUID']} keeps its own options; leave them out, or update it.")
         self.mapping = found
@@ -79,11 +79,11 @@ class Follower:
             consumer = StreamConsumer(host, sink, SystemClock(), attachment.new_owner)
             running = tasks.start(consumer.run)
             try:
-                follow = await self._watch(host, consumer, running)
+                await self._watch(host, consumer, running)
             finally:
                 await tasks.stop(running)
                 await consumer.close()
-            while not (start := await self._tolerantly(follow)):  # noqa: ASYNC110 (the cluster sends no event)
+            while not (start := await self._tolerantly(self._follow)):  # noqa: ASYNC110 (the cluster sends no event)
                 await asyncio.sleep(LOOK_S)
             self._trouble = ""
             self._display.say(f"Following the table {self._wanted.table} with mapping {self.mapping['UUID']}. {start}")
@@ -96,8 +96,19 @@ class Follower:
             raise CommandError(f"The table has no mapping {uuid!r}; see trizone trigger list.", code=1)
         return listed[0]
 
+    async def _with_options(self, mapping: dict[str, Any]) -> dict[str, Any]:
+        members = attachment.members_of(self._wanted.options)
+        if all(mapping.get(name, {}) == value for name, value in members.items()):
+            return mapping
+        if (status := await _ask(self._client.status, mapping["UUID"]))["OwnerIsAlive"]:
+            owner = status["Owner"].partition("/")[0]
+            advice = "stop it and wait a few seconds, or choose another name with --function"
+            raise CommandError(f"The process {owner} runs this mapping with other options; {advice}.", code=1)
+        return await _ask(self._client.update, mapping["UUID"], **members)
+
     async def _stream(self) -> str:
-        return await _ask(attachment.stream_of, self._router, self._wanted.table, enable=self._wanted.enable_stream)
+        table, enable = self._wanted.table, self._wanted.enable_stream
+        return await _ask(attachment.stream_of, self._router, table, enable=enable, if_new=bool(self.mapping))
 
     async def _create(self, stream: str, options: MappingOptions) -> str:
         """The successor of a mapping begins with its stream, so that it misses no write since the table was made."""
@@ -116,7 +127,7 @@ class Follower:
         host = self._host(uuid)
         try:
             progress = await host.load()
-            is_needed = progress and (progress.dropped or await first_waiting(host, progress, await host.shards()))
+            is_needed = progress and (progress.failures or await first_waiting(host, progress, await host.shards()))
         except ApiError as error:
             is_needed = error.type != _MISSING
         if is_needed:
@@ -125,7 +136,10 @@ class Follower:
         else:
             await self._tolerantly(partial(_ask, self._client.delete, uuid))
 
-    async def _follow(self, stream: str) -> str:
+    async def _follow(self) -> str:
+        """Says how the next mapping begins; "" while there is no stream."""
+        if not (stream := await self._stream()):
+            return ""
         if found := await _ask(attachment.find, self._router, stream, self._wanted.function):
             self.mapping = found
             return "It goes on from its checkpoint."
@@ -133,18 +147,16 @@ class Follower:
 
     # --- watching ---
 
-    async def _watch(
-        self, host: Host, consumer: StreamConsumer, running: asyncio.Task[Any]
-    ) -> Callable[[], Awaitable[str]]:
-        """Say what keeps batches from coming. Returns the way to the next mapping, once there is one."""
+    async def _watch(self, host: Host, consumer: StreamConsumer, running: asyncio.Task[Any]) -> None:
+        """Say what keeps batches from coming. Returns once there is another stream to follow."""
         while True:
             if running.done():
                 tasks.unwrap(running.result())
                 await asyncio.sleep(LOOK_S)
             else:
                 await asyncio.wait([running], timeout=LOOK_S)
-            if stream := await self._tolerantly(partial(self._look, host, consumer)):
-                return partial(self._follow, stream)
+            if await self._tolerantly(partial(self._look, host, consumer)):
+                return
 
     async def _look(self, host: Host, consumer: StreamConsumer) -> str:
         """The stream to follow, or "". Raises ApiError, TimeoutError and CommandError."""

@@ -12,7 +12,7 @@ from typing import Final
 from trizone.cluster.consumer.lease import Lease
 from trizone.cluster.consumer.ports import Host, Sink
 from trizone.cluster.consumer.shard_worker import ShardWorker
-from trizone.cluster.consumer.term import Memory, Term
+from trizone.cluster.consumer.term import SharedLimits, Term
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.dynamo.errors import ApiError
@@ -35,11 +35,11 @@ class StreamConsumer:
     """Any number may run for one mapping; one at a time delivers. `new_owner` returns a name that was never used."""
 
     def __init__(
-        self, host: Host, sink: Sink, clock: Clock, new_owner: Callable[[], str], memory: Memory | None = None
+        self, host: Host, sink: Sink, clock: Clock, new_owner: Callable[[], str], shared: SharedLimits | None = None
     ) -> None:
-        """The consumers of a process share its `memory`."""
+        """The consumers of a process have the same `shared` limits."""
         self._host, self._sink, self._clock, self._new_owner = host, sink, clock, new_owner
-        self._memory = memory or Memory()
+        self._shared = shared or SharedLimits()
         self.term: Term | None = None
         """Set while this consumer owns the mapping."""
         self.mapping: EventSourceMapping | None = None
@@ -105,7 +105,7 @@ class StreamConsumer:
         while True:
             lease, workers = Lease(self._host, self._clock, self._new_owner()), Tasks()
             stored = await lease.acquire()
-            self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, stored, self._memory)
+            self.term = term = Term(mapping, self._host, self._sink, self._clock, lease, stored, self._shared)
             self._earlier_counts, self._last_term = self.counts(), term
             try:
                 workers.restarting("trigger_shards", _Lineage(term, workers).follow)

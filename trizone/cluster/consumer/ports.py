@@ -23,7 +23,7 @@ class Listing(msgspec.Struct, frozen=True):
     is_disabled: bool = False
 
 
-class RecordPage(msgspec.Struct, frozen=True, omit_defaults=True):
+class ShardRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     """Records of a shard, and the position after them, which is `FINISHED` at the end of a closed one.
 
     `at_head`: there were no newer records. `trimmed`: records at the wanted position may have expired. `faulty`: an
@@ -56,7 +56,7 @@ class Host(Protocol):
         """The stream's shards now."""
         ...
 
-    async def read(self, shard: str, position: str, limit: int) -> RecordPage:
+    async def read(self, shard: str, position: str, limit: int) -> ShardRecords:
         """Up to `limit` records and about 1 MB, from `position` on."""
         ...
 

@@ -12,20 +12,17 @@ from itertools import chain, islice, takewhile
 from math import inf
 from typing import Final
 
-import orjson
 from msgspec.structs import replace
 
 from trizone.cluster.consumer.ports import WAIT_S, InjectedFaults
 from trizone.cluster.consumer.term import Term
-from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Outcome, Record, RecordBatch, Returned, batches, lanes
+from trizone.dynamo.triggers.batches import BATCH_BYTES_MAX, Outcome, Record, RecordBatch, batches, lanes
 from trizone.dynamo.triggers.cursor import FINISHED, OLDEST
 from trizone.dynamo.triggers.delivery import Delivery
 from trizone.dynamo.triggers.failures import TRIMMED, Failure
 from trizone.dynamo.triggers.progress import CALL_FAILED, OK
 from trizone.dynamo.triggers.windows import STATE_BYTES_MAX, TumblingWindow
 
-FILTERED_AT_ONCE: Final = (32, 32 << 10)
-"""Records and bytes. Other work gets a turn in between, because large patterns are slow."""
 FILL_S: Final = 1.0
 """How long after its batching window a batch may still be filled from records that are already there."""
 LATE_RECORDS_MS: Final = 1_000
@@ -62,7 +59,7 @@ class ShardWorker:
                     await self._deliver(lanes(records, self._mapping.parallelization))
                 elif self._window is not None:
                     await self._deliver([[]])
-                self._hold(-sum(len(record.json) for record in records))
+                self._hold(-_size(records))
             self._advance()
             await self._term.lease.saved()
         finally:
@@ -104,8 +101,9 @@ class ShardWorker:
         term = self._term
         began_ms = term.now_ms()
         page = await term.patiently(partial(term.read, self._shard, self._next))
-        self._hold(sum(len(record.json) for record in page.records))
-        records = await self._filtered(page.records)
+        self._hold(_size(page.records))
+        records = await term.filtered(page.records)
+        self._hold(_size(records) - _size(page.records))
         lacks_start = self._next == OLDEST and (self._has_gap or (self._must_be_whole and page.lacks_start))
         if is_trimmed := page.trimmed or lacks_start:
             trimmed = Failure.of(TRIMMED, self._shard, (), term.now_ms(), error=_TRIMMED)
@@ -115,17 +113,6 @@ class ShardWorker:
         self._advance()
         if is_trimmed or (page.records and not self._pending):
             await term.lease.saved()
-
-    async def _filtered(self, records: list[Record]) -> list[Record]:
-        """The records that the mapping wants. The others are no longer held."""
-        if (matches := self._term.matches) is None:
-            return records
-        kept = []
-        for some in batches(records, *FILTERED_AT_ONCE):
-            kept += [record for record in some if matches(orjson.loads(memoryview(record.json)))]
-            await asyncio.sleep(0)
-        self._hold(sum(len(record.json) for record in kept) - sum(len(record.json) for record in records))
-        return kept
 
     def _hold(self, size: int) -> None:
         self._held_bytes += size
@@ -193,12 +180,13 @@ class ShardWorker:
         if faults.delay_s:
             await asyncio.sleep(faults.delay_s)
         outcome = await term.call(batch)
-        return await term.call(batch) if faults.twice and isinstance(outcome, Returned) else outcome
+        return await term.call(batch) if faults.twice and delivery.succeeds_with(outcome) else outcome
 
     async def _store(self, failure: Failure) -> None:
         """Before the checkpoint may pass its records."""
         await self._term.patiently(partial(self._term.host.add_failure, failure))
         self._term.dropped += failure.size
+        self._term.failures += 1
         self._term.note_error(failure.error or "Records were older than the mapping's maximum age")
 
     def _advance(self) -> None:
@@ -211,3 +199,7 @@ class ShardWorker:
         if self._window is not None:
             waiting.append(self._window.first)
         term.cursor.positions[self._shard] = min((record.sequence for record in waiting), default=self._next)
+
+
+def _size(records: list[Record]) -> int:
+    return sum(len(record.json) for record in records)

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
+import orjson
 from msgspec.structs import replace
 
 from trizone.cluster.consumer.lease import Lease
-from trizone.cluster.consumer.ports import Host, RecordPage, Sink
+from trizone.cluster.consumer.ports import Host, ShardRecords, Sink
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.triggers.batches import Outcome, RecordBatch
+from trizone.dynamo.triggers.batches import Outcome, Record, RecordBatch, batches
 from trizone.dynamo.triggers.cursor import ShardCursor
 from trizone.dynamo.triggers.filters import compile_filters
 from trizone.dynamo.triggers.mappings import EventSourceMapping
@@ -25,6 +26,9 @@ PROCESS_BYTES_MAX: Final = 256 << 20
 """A mapping reads ahead while it holds less than the first, or less than the second and its process the third."""
 SMALL_PAGE, PAGE_MIN, PAGE_MAX = 10, 100, 1_000
 """Records in a page. The largest is only for a function that works."""
+FILTERED_AT_ONCE: Final = (32, 32 << 10)
+"""Records and bytes."""
+SLOW_FILTER_S: Final = 0.005
 READS_AT_ONCE: Final = 8
 CALLS_AT_ONCE: Final = 100
 PAUSE_MIN_S: Final = 0.1
@@ -36,14 +40,15 @@ T = TypeVar("T")
 
 
 @dataclass
-class Memory:
-    """The bytes of the records that the consumers of a process hold."""
+class SharedLimits:
+    """What the consumers of a process share: the bytes of the records that they hold, and the turn to filter."""
 
     held: int = 0
+    filtering: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class Term:
-    """`handled`, `dropped` and `failed_calls` count from its beginning."""
+    """`handled`, `dropped`, `failures` and `failed_calls` count from its beginning."""
 
     def __init__(
         self,
@@ -53,16 +58,16 @@ class Term:
         clock: Clock,
         lease: Lease,
         stored: MappingProgress,
-        memory: Memory,
+        shared: SharedLimits,
     ) -> None:
         self.mapping, self.host, self.clock, self.lease = mapping, host, clock, lease
         self.cursor = ShardCursor(stored.positions)
-        self.matches = compile_filters(mapping.filters) if mapping.filters else None
-        self.handled = self.dropped = self.failed_calls = 0
+        self._matches = compile_filters(mapping.filters) if mapping.filters else None
+        self.handled = self.dropped = self.failures = self.failed_calls = 0
         self.last_result = stored.last_call
         self.waiting_since_ms: dict[str, int] = {}
         """By shard: the time of the oldest record that has been read and is not over."""
-        self._sink, self._stored, self._memory = sink, stored, memory
+        self._sink, self._stored, self._shared = sink, stored, shared
         self._error = stored.error, stored.error_ms
         self._problems: dict[object, tuple[str, int]] = {}
         self._held_bytes = self._calls = 0
@@ -89,6 +94,7 @@ class Term:
             error_ms=error_ms,
             handled=stored.handled + self.handled,
             dropped=stored.dropped + self.dropped,
+            failures=stored.failures + self.failures,
         )
 
     def lag_s(self) -> float:
@@ -130,14 +136,14 @@ class Term:
     def has_room(self) -> bool:
         """Whether it may read ahead."""
         held = self._held_bytes
-        return held < OWN_BYTES or (held < MAPPING_BYTES_MAX and self._memory.held < PROCESS_BYTES_MAX)
+        return held < OWN_BYTES or (held < MAPPING_BYTES_MAX and self._shared.held < PROCESS_BYTES_MAX)
 
     def hold(self, size: int) -> None:
         """Count bytes of records that were read, or with a negative size those that are over."""
         self._held_bytes += size
-        self._memory.held += size
+        self._shared.held += size
 
-    async def read(self, shard: str, position: str) -> RecordPage:
+    async def read(self, shard: str, position: str) -> ShardRecords:
         """The next page. Without room it is small, so that shards which fail stop no others. Raises ApiError."""
         async with self._reads:
             if not self.has_room:
@@ -147,6 +153,19 @@ class Term:
             else:
                 limit = min(PAGE_MAX, max(PAGE_MIN, self.mapping.batch_size * self.mapping.parallelization))
             return await self.host.read(shard, position, limit)
+
+    async def filtered(self, records: list[Record]) -> list[Record]:
+        """The records that the mapping wants. Slow filters get at most half of the process's time."""
+        if (matches := self._matches) is None:
+            return records
+        kept = []
+        for some in batches(records, *FILTERED_AT_ONCE):
+            async with self._shared.filtering:
+                began = self.clock.boottime()
+                kept += [record for record in some if matches(orjson.loads(memoryview(record.json)))]
+                took_s = self.clock.boottime() - began
+                await asyncio.sleep(took_s if took_s > SLOW_FILTER_S else 0)
+        return kept
 
     # --- calls ---
 

@@ -20,11 +20,11 @@ READ_BYTES: Final = 1 << 18
 
 
 class HttpError(Exception):
-    """No valid answer came. `was_sent`: the server may have acted on the request. `timed_out`: it took too long."""
+    """No valid answer came. `past_limit`: the server took too long, or sent too much."""
 
-    def __init__(self, text: str, *, was_sent: bool, timed_out: bool = False) -> None:
+    def __init__(self, text: str, *, past_limit: bool = False) -> None:
         super().__init__(text)
-        self.was_sent, self.timed_out = was_sent, timed_out
+        self.past_limit = past_limit
 
 
 class HttpAnswer(NamedTuple):
@@ -69,9 +69,9 @@ class HttpClient:
                 answer, is_reusable = await _Response().read(connection.reader)
                 return answer
         except TimeoutError:
-            raise HttpError(f"{self.url} did not answer in {seconds:g} s", was_sent=True, timed_out=True) from None
+            raise HttpError(f"{self.url} did not answer in {seconds:g} s", past_limit=True) from None
         except (OSError, httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
-            raise HttpError(f"{self.url} gave no valid answer: {error}", was_sent=True) from None
+            raise HttpError(f"{self.url} gave no valid answer: {error}") from None
         finally:
             if is_reusable and len(self._idle) < IDLE_MAX:
                 self._idle[connection] = asyncio.get_running_loop().call_later(IDLE_S, self._expire, connection)
@@ -99,7 +99,7 @@ class HttpClient:
                 return _HttpStreams(*await asyncio.open_connection(*self._address, ssl=self._tls, limit=READ_BYTES))
         except (OSError, UnicodeError) as error:
             reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
-            raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
+            raise HttpError(f"{self.url} cannot be reached: {reason}") from None
 
 
 class _Response:
@@ -120,7 +120,7 @@ class _Response:
                     raise ConnectionError("it closed the connection")
                 break
             if (size := size + len(data)) > ANSWER_BYTES_MAX:
-                raise OSError(f"it sent more than {ANSWER_BYTES_MAX >> 20} MB")
+                raise HttpError(f"The answer has more than {ANSWER_BYTES_MAX >> 20} MB", past_limit=True)
             self._parser.feed_data(data)
         return HttpAnswer(self._status, self._headers, b"".join(self._body)), self._keeps_alive
 

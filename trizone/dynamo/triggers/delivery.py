@@ -81,6 +81,10 @@ class Delivery:
         part.pause_s = min(PAUSE_MAX_S, max(PAUSE_MIN_S, 2 * part.pause_s))
         return None
 
+    def succeeds_with(self, outcome: Outcome) -> bool:
+        """Whether this outcome would end the next batch without an error."""
+        return not self._judge(outcome)[1]
+
     def _judge(self, outcome: Outcome) -> tuple[int, str]:
         """How many records succeeded before the first that did not, and why that one failed."""
         if isinstance(outcome, Raised | NotCalled):

@@ -76,10 +76,18 @@ class _PatternCompiler:
         tests = [_of_rule(each) for each in wanted if isinstance(each, dict)]
         if values := [each for each in wanted if not isinstance(each, dict)]:
             tests.append(_one_of(values))
-        self._list_tests += 0 if _LISTS.isdisjoint(path) else len(tests)
+        self._list_tests += 0 if _LISTS.isdisjoint(path) else len(tests) + sum(map(_further_texts, wanted))
         if self._list_tests > LIST_TESTS_MAX:
             raise PatternError(f"A mapping's patterns may have {LIST_TESTS_MAX} conditions on lists and sets.")
         return tests[0] if len(tests) == 1 else lambda value: any(test(value) for test in tests)
+
+
+def _further_texts(rule: Any) -> int:
+    """A list of prefixes or suffixes is tried one by one."""
+    match rule:
+        case {"anything-but": {"prefix": list(texts)} | {"suffix": list(texts)}}:
+            return len(texts) - 1
+    return 0
 
 
 def _elements(value: Any) -> Iterator[Any]:

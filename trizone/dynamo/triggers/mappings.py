@@ -43,7 +43,7 @@ class EventSourceMapping(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def function_name(self) -> str:
         """With its version or alias, if it has one."""
-        return self.function_arn.rpartition(":function:")[2]
+        return self.function_arn.split(":", 6)[-1]
 
     @property
     def table_name(self) -> str:

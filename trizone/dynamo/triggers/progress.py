@@ -17,7 +17,7 @@ class MappingProgress(msgspec.Struct, frozen=True, omit_defaults=True):
 
     `positions` are those of a `ShardCursor`. `result` is Lambda's LastProcessingResult: a problem that lasts in any
     shard, or else that of the `last_call`. `error` is the last one, at the time `error_ms`, even if calls have
-    succeeded since. `handled` and `dropped` count records.
+    succeeded since. `handled` and `dropped` count records, and `failures` failure records.
     """
 
     version: int = 0
@@ -30,3 +30,4 @@ class MappingProgress(msgspec.Struct, frozen=True, omit_defaults=True):
     error_ms: int = 0
     handled: int = 0
     dropped: int = 0
+    failures: int = 0

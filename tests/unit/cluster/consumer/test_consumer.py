@@ -14,7 +14,7 @@ from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.consumer import lease, term
 from trizone.cluster.consumer.consumer import StreamConsumer
-from trizone.cluster.consumer.ports import InjectedFaults, Listing, RecordPage
+from trizone.cluster.consumer.ports import InjectedFaults, Listing, ShardRecords
 from trizone.cluster.consumer.remote import answer, remote_host
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.triggers.batches import Raised, Record, Returned
@@ -74,7 +74,7 @@ class World:
         self.read_bytes += sum(len(record.json) for record in found)
         end, trimmed = start + len(found), bool(position) and int(position) < self.trimmed
         lacks_start, is_faulty = not position and self.trimmed > 0, self.faults is not None
-        return RecordPage(found, f"{end:06d}", end == len(self.records[shard]), trimmed, is_faulty, lacks_start)
+        return ShardRecords(found, f"{end:06d}", end == len(self.records[shard]), trimmed, is_faulty, lacks_start)
 
     async def wait(self, shard, position, seconds):
         return await until(lambda: len(self.records[shard]) > int(position), seconds)

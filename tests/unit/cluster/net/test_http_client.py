@@ -60,24 +60,25 @@ async def test_an_incomplete_answer_is_an_error(answer):
     async with serving(answer, closes=True) as (client, _):
         with pytest.raises(HttpError, match="no valid answer") as caught:
             await ask(client)
-    assert (caught.value.was_sent, caught.value.timed_out) == (True, False)
+    assert not caught.value.past_limit
 
 
 async def test_an_oversized_answer_is_an_error(monkeypatch):
     monkeypatch.setattr(http_client, "ANSWER_BYTES_MAX", len(OK) - 1)
     async with serving(OK) as (client, _):
-        with pytest.raises(HttpError, match="sent more than"):
+        with pytest.raises(HttpError, match="has more than") as caught:
             await ask(client)
+    assert caught.value.past_limit
 
 
 async def test_a_silent_server_times_out_and_a_stopped_one_gets_nothing():
     async with serving(b"") as (client, _):
         with pytest.raises(HttpError, match="did not answer") as caught:
             await ask(client, 0.05)
-        assert caught.value.timed_out
+        assert caught.value.past_limit
     with pytest.raises(HttpError, match="cannot be reached") as caught:
         await ask(client)
-    assert not caught.value.was_sent
+    assert not caught.value.past_limit
 
 
 @pytest.mark.parametrize("is_closed", [False, True])

@@ -113,3 +113,5 @@ def test_conditions_on_lists_are_limited_over_all_patterns():
     assert matches(most, city(*[{"prefix": "p"}] * 200))
     with pytest.raises(PatternError, match="conditions on lists"):
         matches(most, line("1", "x"))
+    with pytest.raises(PatternError, match="conditions on lists"):
+        matches(image(tags={"SS": [{"anything-but": {"prefix": ["p"] * (LIST_TESTS_MAX + 1)}}]}))
