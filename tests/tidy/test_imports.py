@@ -21,13 +21,14 @@ MAY_IMPORT = {
     "replication": {"msgspec"},
     "cluster": {*BASE, *LIBRARIES, "cryptography", "grpc", "httptools", "isal", "lmdb", "obstore", "uvloop"},
     "formats": {"dynamo", "cluster", "amazon", "backports", "compression", "isal", "msgspec", "openpyxl", "orjson"},
-    "router": {"dynamo", "cluster", "formats", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
+    "templates": {"yaml"},
+    "router": {"dynamo", "cluster", "formats", "templates", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
     "storagenode": {*BASE, *LIBRARIES, "lmdb"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
     "replicator": {"dynamo", "cluster", *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("fastapi", "nicegui", "starlette", "uvicorn"),
+        *("templates", "fastapi", "nicegui", "starlette", "uvicorn"),
     },
 }
 
@@ -67,6 +68,7 @@ ONLY_IN = {
         "trizone/formats/streams.py",
         "router/transfers/export_writer.py",
     ),
+    "yaml": ("trizone/templates/document.py",),
     "boto3": ("trizone/in_process.py", "trizone/pytest_plugin.py"),
     "pytest": ("trizone/pytest_plugin.py",),
 }
@@ -94,6 +96,7 @@ PURE = {
     "trizone/console/model": "",
     "trizone/dynamo": "",
     "trizone/replication": "",
+    "trizone/templates": "cdk functions loading reading serverless variables",
 }
 
 IMPURE_MODULES = {

@@ -1,0 +1,1 @@
+"""Loads templates from disk for the command line. Routers must not import this."""

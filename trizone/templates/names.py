@@ -1,0 +1,148 @@
+"""What the names in a template stand for: parameters, resources, exports and stand-ins."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from trizone.templates import kinds
+from trizone.templates.document import TemplateDocument, members
+from trizone.templates.errors import TemplateError, TemplatePath, UnknownValueError, WorkAllowance
+from trizone.templates.intrinsics import PENDING, IntrinsicEvaluator
+from trizone.templates.parameters import declared_parameters
+
+Deployed: TypeAlias = Callable[[str, str], Any]
+Exports: TypeAlias = Callable[[str], str | None]
+MAX_FUNCTION_NAME: Final = 64
+
+
+class StackScope(NamedTuple):
+    name: str
+    region: str
+    account_id: str
+    stack_id: str = ""
+
+    def arn(self, service: str, resource: str) -> str:
+        return f"arn:aws:{service}:{'' if service == 'iam' else self.region}:{self.account_id}:{resource}"
+
+
+def all_pending(_logical_id: str, _attribute: str) -> Any:
+    return PENDING
+
+
+class StackNames:
+    """`supported` says whether a resource is deployed, and so whether `deployed` has its values."""
+
+    def __init__(
+        self,
+        document: TemplateDocument,
+        scope: StackScope,
+        given: Mapping[str, str],
+        exports: Exports,
+        supported: Callable[[str], bool],
+    ) -> None:
+        self.scope, self.given = scope, given
+        self.declared = declared_parameters(document)
+        self.evaluator = IntrinsicEvaluator(document.data, self, WorkAllowance())
+        self.deployed: Deployed = all_pending
+        self.stood_in: set[str] = set()
+        self.imports: set[str] = set()
+        self._exports, self._supported = exports, supported
+        self._values: dict[str, Any] = {}
+        self._pseudo = {
+            "AWS::AccountId": scope.account_id,
+            "AWS::NotificationARNs": [],
+            "AWS::NoValue": None,
+            "AWS::Partition": "aws",
+            "AWS::Region": scope.region,
+            "AWS::StackId": scope.stack_id or scope.arn("cloudformation", f"stack/{scope.name}/0-0-0-0-0"),
+            "AWS::StackName": scope.name,
+            "AWS::URLSuffix": "amazonaws.com",
+        }
+
+    @property
+    def resources(self) -> dict[str, Any]:
+        return members(self.evaluator.template.get("Resources"))
+
+    def reference(self, name: str, path: TemplatePath) -> Any:
+        if name in self._pseudo:
+            return self._pseudo[name]
+        if name in self.declared:
+            value = self._parameter(name, path)
+            self.evaluator.work.spend(path, len(value) if isinstance(value, list) else 0, len(str(value)))
+            return value
+        logical_id, _, part = name.partition(".")  # SAM has Function.Alias
+        return self.attribute(logical_id, part or "Ref", path)
+
+    def attribute(self, logical_id: str, attribute: str, path: TemplatePath) -> Any:
+        name = logical_id if attribute == "Ref" else f"{logical_id}.{attribute}"
+        if logical_id not in self.resources:  # or a transform would make it, as SAM makes roles and APIs
+            return self.stand_in(name, f"The template has no parameter or resource {logical_id}", path)
+        if not self.exists(logical_id):
+            raise TemplateError(f"The resource {logical_id} does not exist, because its condition is false.", path)
+        if self._supported(logical_id):
+            if (value := self.deployed(logical_id, attribute)) is None:
+                hint = "; give the table a StreamSpecification" if attribute == "StreamArn" else ""
+                raise TemplateError(f"The resource {logical_id} has no attribute {attribute}{hint}.", path)
+            return value
+        kind = members(self.resources[logical_id]).get("Type")
+        if name not in self.given and kind in (*kinds.FUNCTIONS, kinds.ALIAS, kinds.VERSION):
+            with self.evaluator.visiting(("Resources", logical_id, "Properties")):
+                if value := self._of_function(logical_id, str(kind), attribute):
+                    return value
+        return self.stand_in(name, f"{name} comes from a skipped resource ({kind})", path)
+
+    def imported(self, name: str, path: TemplatePath) -> Any:
+        if name not in self.given and (value := self._exports(name)) is not None:
+            self.imports.add(name)
+            return value
+        return self.stand_in(name, f"No export named {name} found", path)
+
+    def stand_in(self, name: str, source: str, path: TemplatePath) -> str:
+        if name not in self.given:
+            raise UnknownValueError(name, source, path)
+        self.stood_in.add(name)
+        self.evaluator.work.spend(path, 0, len(self.given[name]))
+        return self.given[name]
+
+    def exists(self, logical_id: str) -> bool:
+        condition = members(self.resources[logical_id]).get("Condition")
+        return condition is None or self.evaluator.condition(condition, ("Resources", logical_id, "Condition"))
+
+    def member(self, logical_id: str, name: str) -> Any:
+        """One property of any resource, or None."""
+        node = members(members(self.resources[logical_id]).get("Properties")).get(name)
+        return self.evaluator.value(node, ("Resources", logical_id, "Properties", name))
+
+    def _parameter(self, name: str, path: TemplatePath) -> Any:
+        if name not in self._values:
+            parameter = self.declared[name]
+            text = self.given.get(name, parameter.default)
+            if parameter.from_ssm and text == parameter.default:  # clients send the default back
+                raise UnknownValueError(name, f"The parameter {name} is read from Parameter Store", path)
+            if text is None:
+                raise UnknownValueError(name, f"The parameter {name} has no default", path)
+            self._values[name] = parameter.value(text, self.evaluator.work)
+        return self._values[name]
+
+    def _of_function(self, logical_id: str, kind: str, attribute: str) -> Any:
+        """Functions are not deployed, but triggers need their names. Every version is 1."""
+        name = self.member(logical_id, "FunctionName")
+        if name is PENDING:
+            return PENDING
+        name = str(name or self._generated_name(logical_id)).rpartition("function:")[2].partition(":")[0]
+        arn = self.scope.arn("lambda", f"function:{name}")
+        if kind == kinds.VERSION:
+            return {"Ref": f"{arn}:1", "FunctionArn": f"{arn}:1", "Version": "1"}.get(attribute)
+        if (kind, attribute) in ((kinds.ALIAS, "Ref"), (kinds.ALIAS, "AliasArn"), (kinds.SAM_FUNCTION, "Alias")):
+            alias = self.member(logical_id, "Name" if kind == kinds.ALIAS else "AutoPublishAlias")
+            return alias if alias in (None, PENDING) else f"{arn}:{alias}"
+        return {"Ref": name, "Arn": arn, "Version": f"{arn}:1"}.get(attribute)
+
+    def _generated_name(self, logical_id: str) -> str:
+        name = re.sub("[^A-Za-z0-9_-]", "-", f"{self.scope.name}-{logical_id}")
+        if len(name) <= MAX_FUNCTION_NAME:
+            return name
+        return f"{name[: MAX_FUNCTION_NAME - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"

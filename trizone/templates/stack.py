@@ -1,0 +1,337 @@
+"""A template with its parameters: the resources to deploy, their properties, and what is skipped."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from trizone.templates import kinds
+from trizone.templates.dependencies import ordered_dependencies, referred
+from trizone.templates.document import LinedDict, TemplateDocument, listed, members, parse
+from trizone.templates.errors import TemplateError, TemplateLimitError, TemplatePath, UnknownValueError, WorkAllowance
+from trizone.templates.intrinsics import PENDING, UNRESOLVED, function_of, has_pending
+from trizone.templates.loops import LOOP, LoopExpander
+from trizone.templates.names import Deployed, Exports, StackNames, StackScope, all_pending
+from trizone.templates.parameters import as_text
+from trizone.templates.sam import expand_sam
+
+__all__ = [
+    "PENDING", "Deployed", "SkippedResource", "StackScope", "StackTemplate", "TemplateError", "TemplateOutput",
+    "TemplateResource", "all_pending", "has_pending", "parse", "transforms",
+]  # fmt: skip
+
+MAX_RESOURCES: Final = 2_000  # CloudFormation allows 500, but Serverless plugins split larger services
+LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
+
+_POLICIES: Final = {
+    "DeletionPolicy": ("Delete", "Retain", "RetainExceptOnCreate"),
+    "UpdateReplacePolicy": ("Delete", "Retain"),
+}
+_OPTIONAL: Final = (
+    "Tags", "DestinationConfig", "KmsKeyArn", "ResourcePolicy", "ImportSourceSpecification",
+    "KinesisStreamSpecification",
+)  # fmt: skip
+
+
+class TemplateResource(NamedTuple):
+    logical_id: str
+    type: str
+    depends_on: tuple[str, ...]
+    deletion_policy: str
+    update_replace_policy: str
+
+
+class SkippedResource(NamedTuple):
+    logical_id: str
+    type: str
+    note: str = ""
+
+
+class TemplateOutput(NamedTuple):
+    key: str
+    value: Any
+    description: str
+    export_name: str
+
+
+def transforms(document: TemplateDocument) -> list[str]:
+    declared = listed(members(document.data).get("Transform"))
+    return [as_text(each.get("Name") if isinstance(each, dict) else each) for each in declared]
+
+
+class StackTemplate:
+    """Creating it tries every supported resource, so a value that is missing fails before anything is deployed."""
+
+    def __init__(
+        self,
+        document: TemplateDocument,
+        scope: StackScope,
+        parameters: Mapping[str, str] | None = None,
+        exports: Exports = lambda _name: None,
+    ) -> None:
+        self.scope, self._document = scope, document
+        self._warnings = dict.fromkeys(document.warnings)
+        self._notes: dict[str, str | None] = {}
+        self._names = names = StackNames(document, scope, parameters or {}, exports, self._is_supported)
+        self._evaluator = names.evaluator
+        with self._reading(all_pending):
+            self._check_sections()
+            for name in names.declared:
+                if name in names.given and not names.declared[name].from_ssm:
+                    names.reference(name, ())
+            self._expand()
+            supported = dict.fromkeys(name for name in names.resources if self._is_supported(name))
+            for name in supported:
+                self._properties(name)
+            self.resources = {
+                name: TemplateResource(name, self._type(name), needs, *(self._policy(name, key) for key in _POLICIES))
+                for name, needs in ordered_dependencies(names, supported).items()
+            }
+            self.skipped = list(self._skipped())
+        self.outputs(all_pending)
+        self.description = as_text(document.data.get("Description") or "")
+        values = {name: names.given.get(name, each.default) for name, each in names.declared.items()}
+        self.parameter_values = {name: value for name, value in values.items() if value is not None}
+        self.missing = [name for name, value in values.items() if value is None]
+        self.unused = sorted(names.given.keys() - names.declared.keys() - names.stood_in)
+        self.imports = sorted(names.imports)
+
+    @property
+    def processed(self) -> dict[str, Any]:
+        return members(self._document.data)
+
+    @property
+    def warnings(self) -> list[str]:
+        return list(self._warnings)
+
+    def properties(self, logical_id: str, deployed: Deployed) -> dict[str, Any]:
+        with self._reading(deployed):
+            return self._properties(logical_id)
+
+    def value(self, node: Any, path: TemplatePath, deployed: Deployed) -> Any:
+        """Of any expression, such as a function's environment variable."""
+        with self._reading(deployed):
+            return self._evaluator.value(node, path)
+
+    def outputs(self, deployed: Deployed) -> tuple[list[TemplateOutput], dict[str, str]]:
+        """Those that are known, and for each other one the reason."""
+        known, left_out = [], {}
+        with self._reading(deployed):
+            for key, output in members(self.processed.get("Outputs")).items():
+                try:
+                    known += self._output(key, output)
+                except UnknownValueError as error:
+                    left_out[key] = error.source
+        return known, left_out
+
+    def error(self, reason: str, logical_id: str, *path: str | int) -> TemplateError:
+        """`path` starts inside the resource's properties."""
+        return self._document.locate(
+            TemplateError(reason, ("Resources", logical_id, *(path and ("Properties", *path))))
+        )
+
+    @contextmanager
+    def _reading(self, deployed: Deployed) -> Iterator[None]:
+        self._names.deployed, self._evaluator.work = deployed, WorkAllowance()
+        try:
+            yield
+        except TemplateError as error:
+            self._document.locate(error)
+            raise
+        except RecursionError:
+            raise self._document.locate(TemplateLimitError("The template's references nest too deeply.")) from None
+
+    def _warn(self, reason: str, path: TemplatePath) -> None:
+        self._warnings[str(self._document.locate(TemplateError(reason, path)))] = None
+
+    def _check_sections(self) -> None:
+        data = self._document.data
+        if not isinstance(data, dict):
+            raise TemplateError("Template format error: unsupported structure.")
+        for section in ("Resources", "Parameters", "Conditions", "Mappings", "Outputs"):
+            if not isinstance(data.get(section) or {}, dict):
+                raise TemplateError(f"Template format error: {section} must be a mapping.", (section,))
+        if not data.get("Resources"):
+            raise TemplateError("Template format error: At least one Resources member must be defined.")
+
+    def _expand(self) -> None:
+        data, declared = LinedDict(self._document.data), transforms(self._document)
+        self._evaluator.template = data
+        for name in declared:
+            if not name.startswith((LANGUAGE_EXTENSIONS, "AWS::Serverless-")):
+                self._warn(f"The transform {name} is not run.", ("Transform",))
+        if LANGUAGE_EXTENSIONS in declared:
+            loops = LoopExpander(self._evaluator)
+            for section in ("Conditions", "Resources", "Outputs"):
+                data[section] = loops.expand(data.get(section) or {}, (section,), {})
+            for error in loops.passed_over:
+                self._warn(f"The loop is left out. {error.reason}", error.path)
+            self._notes.clear()
+        if len(data["Resources"]) > MAX_RESOURCES:
+            raise TemplateLimitError(f"The template has more than {MAX_RESOURCES:,} resources.", ("Resources",))
+        self._evaluator.template = data = expand_sam(data, self._evaluator.work)
+        self._document = replace(self._document, data=data)
+
+    def _type(self, logical_id: str) -> str:
+        resource, path = self._names.resources[logical_id], ("Resources", logical_id)
+        if logical_id.startswith(LOOP):
+            raise TemplateError(f"Fn::ForEach needs the transform {LANGUAGE_EXTENSIONS}.", path)
+        if logical_id == "Fn::Transform" or function_of(resource) == "Fn::Transform":
+            return "Fn::Transform"
+        if function_of(resource) == UNRESOLVED:
+            self._evaluator.value(resource, path)
+        if not isinstance(kind := members(resource).get("Type"), str):
+            raise TemplateError("Template format error: Every Resources object must contain a Type member.", path)
+        return kind
+
+    def _is_supported(self, logical_id: str) -> bool:
+        if logical_id not in self._notes:
+            with self._evaluator.visiting(("Resources", logical_id)):
+                self._notes[logical_id] = self._reason_to_skip(logical_id)
+        return self._notes[logical_id] is None
+
+    def _reason_to_skip(self, logical_id: str) -> str | None:
+        kind, names = self._type(logical_id), self._names
+        if kind in kinds.NESTED_STACKS:
+            return "A nested stack is not read; if it has tables, deploy its template as a stack of its own."
+        if kind == "Fn::Transform":
+            self._warn("Fn::Transform is not run, so its resources are missing.", ("Resources", logical_id))
+        if kind not in kinds.SUPPORTED:
+            return ""
+        if not re.fullmatch("[A-Za-z0-9]{1,255}", logical_id):
+            reason = f"Template format error: Resource name {logical_id} is non alphanumeric."
+            raise TemplateError(reason, ("Resources", logical_id))
+        if kind == kinds.MAPPING:
+            return self._reason_to_skip_mapping(logical_id)
+        if kind in (kinds.TARGET, kinds.POLICY) and not self._scales_a_table(logical_id):
+            return ""
+        return None if names.exists(logical_id) else ""
+
+    def _refers_to(self, logical_id: str, member: str) -> list[str]:
+        node = members(self._names.resources[logical_id].get("Properties")).get(member)
+        found = (each.partition(".")[0] for each in referred(self._names, node))
+        return [each for each in found if each in self._names.resources]
+
+    def _scales_a_table(self, logical_id: str) -> bool:
+        if targets := self._refers_to(logical_id, "ScalingTargetId"):
+            return any(self._type(each) == kinds.TARGET and self._is_supported(each) for each in targets)
+        try:
+            named = self._names.member(logical_id, "ServiceNamespace") or self._names.member(
+                logical_id, "ScalingTargetId"
+            )
+        except UnknownValueError as error:
+            self._warn(f"The resource is skipped. {error.reason}", error.path)
+            return False
+        return named is None or str(named).endswith("dynamodb")
+
+    def _reason_to_skip_mapping(self, logical_id: str) -> str | None:
+        """A trigger that cannot work here does not keep the tables from being made."""
+        sources = [self._type(each) for each in self._refers_to(logical_id, "EventSourceArn")]
+        if (
+            sources
+            and not {kinds.TABLE, kinds.GLOBAL_TABLE, *kinds.NESTED_STACKS} & set(sources)
+            and all(each.startswith("AWS::") for each in sources)
+        ):
+            return ""
+        try:
+            if not self._names.exists(logical_id):
+                return ""
+            source = self._names.member(logical_id, "EventSourceArn")
+            if source is not PENDING and ":dynamodb:" not in str(source):
+                return ""
+            if source is PENDING or re.match(
+                re.escape(self.scope.arn("dynamodb", "table/")) + "[^/]+/stream/", str(source)
+            ):
+                self._properties(logical_id)
+                return None
+            note = f"{source} is not a stream of this region and account."
+        except UnknownValueError as error:
+            note = error.reason
+        self._warn(f"The trigger is skipped. {note}", ("Resources", logical_id))
+        return note
+
+    def _skipped(self) -> Iterator[SkippedResource]:
+        for name, note in ((name, self._notes[name]) for name in self._names.resources):
+            try:
+                wanted = note is not None and self._names.exists(name)
+            except UnknownValueError:
+                wanted = True
+            if wanted:
+                yield SkippedResource(name, self._type(name), note or "")
+
+    def _policy(self, logical_id: str, key: str) -> str:
+        path = ("Resources", logical_id, key)
+        policy = self._evaluator.value(self._names.resources[logical_id].get(key), path) or "Delete"
+        if policy not in _POLICIES[key]:
+            raise TemplateError(f"{key} must be one of {', '.join(_POLICIES[key])}.", path)
+        return str(policy)
+
+    def _properties(self, logical_id: str) -> dict[str, Any]:
+        path, written = (
+            ("Resources", logical_id, "Properties"),
+            self._names.resources[logical_id].get("Properties") or {},
+        )
+        if self._type(logical_id) == kinds.REPLICA and isinstance(written, dict):
+            written = {key: value for key, value in written.items() if key != "ServiceToken"}
+        try:
+            properties = self._evaluator.value(written, path, self._rescue)
+        except TemplateError as error:
+            if not error.logical_id:  # in a condition, mapping or parameter
+                error.reason += f" The resource {logical_id} needs it."
+            raise
+        if not isinstance(properties, dict):
+            raise TemplateError("Properties must be a mapping.", path)
+        return properties
+
+    def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
+        """Replaces or drops what makes no difference to a local table."""
+        steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
+        label = re.sub("[^A-Za-z0-9_-]+", "-", error.name.removesuffix(".Arn")).strip("-")[:64] or "unknown"
+        match steps[3:]:
+            case [*_, "SSESpecification", "KMSMasterKeyId"]:
+                placeholder = f"alias/{label}"
+            case ["RoleARN"]:
+                placeholder = self.scope.arn("iam", f"role/{label}")
+            case [*_, "KinesisStreamSpecification", "StreamArn"]:
+                placeholder = self.scope.arn("kinesis", f"stream/{self._stream_name(error.name) or label}")
+            case [*_, "Tags", int()]:
+                placeholder = None
+            case [*_, str(name)] if name in _OPTIONAL:
+                placeholder = None
+            case _:
+                raise error
+        outcome = f"The placeholder {placeholder} is used." if placeholder else "This is left out."
+        self._warn(f"{outcome} {error.reason}", path)
+        return placeholder
+
+    def _stream_name(self, reference: str) -> str:
+        logical_id = reference.partition(".")[0]
+        try:
+            name = self._names.member(logical_id, "Name") if logical_id in self._names.resources else None
+        except UnknownValueError:
+            return ""
+        return name if isinstance(name, str) else ""
+
+    def _output(self, key: str, output: Any) -> list[TemplateOutput]:
+        path, evaluator = ("Outputs", key), self._evaluator
+        if key == "Fn::Transform" or function_of(output):
+            evaluator.value({key: output}, path[:1])
+        if members(output).get("Value") is None:
+            raise TemplateError("Template format error: Every Outputs member must contain a Value object.", path)
+        if "Condition" in output and not evaluator.condition(output["Condition"], (*path, "Condition")):
+            return []
+        if (value := evaluator.value(output["Value"], (*path, "Value"))) is None:
+            return []
+        if isinstance(value, dict | list):
+            raise TemplateError("Template format error: The Value of an output must be a string.", (*path, "Value"))
+        export = members(evaluator.value(output.get("Export"), (*path, "Export"))).get("Name", "")
+        value, export = (each if each is PENDING else as_text(each) for each in (value, export))
+        description = output.get("Description")
+        return [
+            TemplateOutput(
+                key, value, description if isinstance(description, str) else "", "" if export is PENDING else export
+            )
+        ]
