@@ -56,7 +56,7 @@ class Triggers:
             raise TypeError(f"there is no option {min(unknown)!r}; the options are {known}")
         if not callable(function):
             raise TypeError(f"{function!r} is not a function")
-        if not 0 < timeout <= 86_400:
+        if not (isinstance(timeout, int | float) and 0 < timeout <= 86_400):
             raise ValueError("the timeout is a number of seconds above 0, up to a day")
         with self._router() as router:
             stream = attachment.stream_of(router, table, enable=True)

@@ -109,4 +109,7 @@ class KinesisClient:
         except (msgspec.DecodeError, UnicodeError):
             text = f"{self._endpoint.client.url} does not speak Kinesis's protocol; check kinesis_endpoint"
             raise KinesisError(text, f"HTTP {answer.status}") from None
-        raise KinesisError(refusal.message or "", _TOO_LARGE if answer.status == 413 else refusal.type.split("#")[-1])
+        raise KinesisError(
+            refusal.message or "no reason; check kinesis_endpoint",
+            _TOO_LARGE if answer.status == 413 else refusal.type.split("#")[-1],
+        )

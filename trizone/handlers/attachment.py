@@ -7,6 +7,7 @@ import os
 import re
 import secrets
 import socket
+import zlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal, TypedDict
 
@@ -90,8 +91,10 @@ def function_of(mapping: Mapping[str, Any]) -> str:
 
 
 def function_name_for(text: str) -> str:
-    """A valid name, such as app-handler for app.handler."""
-    return re.sub(r"[^A-Za-z0-9_]+", "-", text)[-56:].strip("-") or "handler"
+    """A valid name, such as app-handler for app.handler. A checksum stands for what a name cannot hold."""
+    is_plain = re.fullmatch(r"[A-Za-z0-9_./<>]{1,48}", text)
+    name = re.sub(r"[^A-Za-z0-9_]+", "-", text)[-48:].strip("-") or "handler"
+    return name if is_plain else f"{name}-{zlib.crc32(text.encode(errors='surrogatepass')):08x}"
 
 
 def this_process() -> str:

@@ -6,6 +6,7 @@ import os
 import shutil
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeAlias
@@ -88,6 +89,8 @@ def find_handler(name: str, folder: Path, runtime: Runtime | None = None, interp
     module, _, function = name.rpartition(".")
     if not module.strip("./") or not function or "/" in function or not name.isprintable():
         raise SetupError(f"The handler {name!r} is not FILE.FUNCTION, such as app.handler or src/index.handler.")
+    if name.startswith(("/", "..")) or "\\" in name:
+        raise SetupError(f"The handler {name} must be a path with slashes inside its folder; name that with --folder.")
     if not os.path.isdir(folder):
         raise SetupError(f"There is no folder {folder}.")
     folder = folder.resolve()
@@ -98,8 +101,11 @@ def find_handler(name: str, folder: Path, runtime: Runtime | None = None, interp
         raise SetupError(f"{folder} has both Python and JavaScript for the handler {name}; name the runtime.")
     if not found and runtime != "python":
         advice = "compile the TypeScript first" if os.path.isfile(folder / f"{module}.ts") else "name its folder"
-        raise SetupError(f"{folder} has no file {module}.py, .js, .mjs or .cjs for the handler {name}; {advice}.")
+        kinds = ".js, .mjs or .cjs" if runtime else ".py, .js, .mjs or .cjs"
+        raise SetupError(f"{folder} has no file {module}{kinds} for the handler {name}; {advice}.")
     runtime = found[0] if found else "python"
+    if (file := _file(name, folder, runtime)) and _is_utf16(file):
+        raise SetupError(f"{file} is saved as UTF-16; save it as UTF-8.")
     wanted = interpreter or ("node" if runtime == "node" else _python_for(folder))
     if (program := shutil.which(wanted)) is None:
         raise SetupError(f"The handler {name} needs the program {wanted}; install it, or name another interpreter.")
@@ -114,6 +120,12 @@ def _file(name: str, folder: Path, runtime: Runtime) -> Path | None:
         parent, slash, rest = name.rpartition("/")
         names = [parent + slash + rest.partition(".")[0] + suffix for suffix in SUFFIXES[runtime]]
     return next((folder / each for each in names if os.path.isfile(folder / each)), None)
+
+
+def _is_utf16(file: Path) -> bool:
+    with suppress(OSError), file.open("rb") as opened:
+        return opened.read(2) in (b"\xff\xfe", b"\xfe\xff")
+    return False
 
 
 def _python_for(folder: Path) -> str:

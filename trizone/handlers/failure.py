@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from collections.abc import Sequence
 from typing import Final
-
-import orjson
 
 from trizone.dynamo.triggers.batches import NotCalled, Raised
 from trizone.handlers.definition import Handler
@@ -32,12 +31,12 @@ class HandlerError(Exception):
 def posted_error(body: bytes, handler: Handler, *, was_called: bool) -> HandlerError:
     """The error that a process has posted to the Runtime API."""
     try:
-        posted = orjson.loads(body)
+        posted = json.loads(body)  # orjson refuses lone surrogates
         text = f"{posted.get('errorType') or 'Error'}: {posted.get('errorMessage') or ''}".removesuffix(": ")
         trace = "\n".join(str(each).rstrip() for each in posted.get("stackTrace") or ())
-    except (ValueError, AttributeError, TypeError):
+    except (ValueError, AttributeError, TypeError, RecursionError):
         text, trace = body.decode(errors="replace").strip() or "Error", ""
-    first, *details = [*text.splitlines(), *trace.splitlines()]
+    first, *details = f"{text}\n{trace}".encode(errors="backslashreplace").decode().splitlines()
     if missing := _MISSING_SDK.search(text):
         install = [handler.interpreter, "-m", "pip", "install", "boto3"]
         command = shlex.join(install if missing[1] else ["npm", "install", "--prefix", str(handler.folder), missing[2]])

@@ -18,6 +18,7 @@ from tests.support.handlers import (
 from tests.support.launching import eventually
 from trizone.dynamo.triggers.batches import NotCalled, Raised
 from trizone.errors import SetupError
+from trizone.handlers.attachment import function_name_for
 from trizone.handlers.definition import find_handler
 
 
@@ -141,3 +142,26 @@ def test_a_handler_that_cannot_be_found(tmp_path, name, problem):
         (tmp_path / file).touch()
     with pytest.raises(SetupError, match=problem):
         find_handler(name, tmp_path)
+
+
+def test_different_handlers_get_different_function_names():
+    names = ["订单.handler", "用户.handler", "a-b.run", "a/b.run", "x" * 60 + ".run", "y" + "x" * 60 + ".run"]
+    assert len(set(map(function_name_for, names))) == len(names)
+    assert (function_name_for("app.handler"), max(len(function_name_for(each)) for each in names)) == (
+        "app-handler",
+        57,
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "cause"), [("/abs/app.handler", "--folder"), ("src\\app.handler", "slashes"), ("app.handler", "UTF-16")]
+)
+def test_a_handler_that_can_never_load_is_refused(tmp_path, name, cause):
+    (tmp_path / "app.py").write_text("handler = print", encoding="utf-16")
+    with pytest.raises(SetupError, match=cause):
+        find_handler(name, tmp_path)
+
+
+async def test_an_error_with_a_lone_surrogate_is_readable(tmp_path):
+    async with handler_in(tmp_path, {"app.py": "def handler(*_): raise ValueError(chr(0xD800))"}) as run:
+        assert (await run.call()).error == "ValueError: \\ud800"

@@ -132,6 +132,24 @@ def test_a_running_commands_options_and_a_disabled_stream_are_left_alone(trizone
         first.line_with("has no stream any more")
 
 
+@pytest.mark.slow
+def test_it_says_why_nothing_is_delivered(trizone_cluster, trizone_client, trizone_faults, capsys):
+    create(trizone_client)
+    stream = trizone_client.describe_table(TableName="orders")["Table"]["LatestStreamArn"]
+    trizone_cluster.client("lambda").create_event_source_mapping(
+        EventSourceArn=stream, FunctionName="audit", StartingPosition="LATEST"
+    )
+    with trigger_run(trizone_cluster.endpoint) as run:
+        put(trizone_client, "a")
+        run.line_with("saw a")
+        trizone_faults.disk_full()
+        run.line_with("Delivery pauses")
+        eventually(lambda: "the disks are full" in command(trizone_cluster, capsys, "list")[1])
+        assert "lambda_endpoint is empty" in command(trizone_cluster, capsys, "list")[1]
+        trizone_faults.clear()
+        run.line_with("Delivering again")
+
+
 def test_what_keeps_it_from_starting(trizone_cluster, trizone_client, capsys):
     create(trizone_client, stream=False)
     for table, problem in (("orders", "add --enable-stream"), ("absent", "not found")):

@@ -100,7 +100,7 @@ def checkpoint_inside_a_window():
 @mutant(KILLS, "repeated after a takeover")
 def next_round_before_the_checkpoint_is_stored():
     async def saved(self):
-        if self._clock.boottime() >= self._until:
+        if not self.is_held:
             await self._next_save.wait()
 
     with patch.object(Lease, "saved", saved):

@@ -30,6 +30,7 @@ from trizone.handlers.threads import in_daemon_thread
 LOOK_S: Final = 1.0
 SILENT_S: Final = 5.0
 _MISSING: Final = "ResourceNotFoundException"
+_PAUSED: Final = "Delivery pauses: no checkpoint can be saved, as on full disks; see trizone status."
 T = TypeVar("T")
 
 
@@ -172,7 +173,7 @@ class Follower:
             owner = progress.owner.partition("/")[0]
             self._report(f"Another process, {owner}, owns the mapping; this one takes over when that has stopped.")
         elif consumer.term is not None:
-            self._report("")
+            self._report("" if consumer.term.lease.is_held else _PAUSED)
         return ""
 
     async def _successor(self, *, is_deleted: bool) -> str:

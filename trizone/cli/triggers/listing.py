@@ -82,6 +82,11 @@ def _row(each: dict[str, Any]) -> tuple[object, ...]:
     lag, error = each["LagSeconds"], each["LastError"]
     if error and each["LastErrorTime"]:
         error = f"{time.strftime('%Y-%m-%d %H:%M:%S', time.localtime(each['LastErrorTime']))} {error}"
+    if each["State"] == "Enabled" and not each["OwnerIsAlive"]:
+        if each["Owner"]:
+            error = "Its owner saves no checkpoints: it has died, or the disks are full"
+        elif "lambda_endpoint" in (result := each["LastProcessingResult"]):
+            error = result.removeprefix("PROBLEM: ")
     return (
         table_of(each),
         function_of(each),

@@ -77,9 +77,14 @@ class Lease:
         self._wanted.set()
         await self._next_save.wait()
 
+    @property
+    def is_held(self) -> bool:
+        """Whether no other consumer can own the mapping now."""
+        return self._clock.boottime() < self._until
+
     async def held(self) -> None:
-        """Return at a moment at which no other consumer can own the mapping."""
-        while self._clock.boottime() >= self._until:
+        """Return at a moment at which it `is_held`."""
+        while not self.is_held:
             await self.saved()
 
     async def release(self, progress: MappingProgress) -> None:

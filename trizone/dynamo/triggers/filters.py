@@ -37,9 +37,14 @@ def compile_filters(patterns: Sequence[str]) -> Callable[[dict[str, Any]], bool]
 
 def _parsed(pattern: str) -> Any:
     try:
-        return orjson.loads(pattern)
+        parsed = orjson.loads(pattern)
     except orjson.JSONDecodeError:
-        raise PatternError("A pattern must be JSON.") from None
+        raise PatternError(
+            f"A pattern must be JSON, and {pattern[:100]!r} is not; did a shell remove quotes?"
+        ) from None
+    if isinstance(parsed, dict) and list(parsed) == ["Filters"]:
+        raise PatternError("A pattern is only the text of one Pattern, without Filters around it.")
+    return parsed
 
 
 class _PatternCompiler:
