@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.left_targets import with_adopted_targets
 from trizone.autoadmin.catalog.record_changes import with_records
+from trizone.autoadmin.catalog.scheduled_actions import with_due_actions
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES, ScalingActivity, activities_id
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.cluster.catalog.topology import CatalogTable
@@ -43,16 +44,28 @@ def with_scaled_tables(catalog: Catalog, region: str, minutes: Minutes, now: flo
     tables: dict[int, Table] = {}
     for table in (record.table for record in catalog.topology.tables.values() if record.table.scaling):
         wanted: dict[str, dict[str, int]] = {}
-        for target in targets_in(table, region):
+        scheduled, runs = with_due_actions(table, now)
+        if scheduled is not table:
+            tables[table.id] = scheduled
+        for target in targets_in(scheduled, region):
             record_id = activities_id(table.id, target.dimension)
             changes.pop(record_id, None)
             history = known.get(record_id, ())
+            for run in runs.get(target.dimension, ()):
+                history = changes[record_id] = _with_activity(history, ScalingActivity(now, 0, 0, "", run))
             if activity := _next_activity(table, target, history, minutes, now):
-                changes[record_id] = (activity, *history)[:ACTIVITIES_KEPT]
+                changes[record_id] = _with_activity(history, activity)
                 wanted.setdefault(target.dimension.index, {})[target.dimension.direction] = activity.after
         for index, units in wanted.items():
             tables[table.id] = _with_units(tables.get(table.id, table), index, units, now)
     return with_records(catalog, ACTIVITIES, changes, _with_tables(catalog, tables.values()))
+
+
+def _with_activity(history: Sequence[ScalingActivity], activity: ScalingActivity) -> tuple[ScalingActivity, ...]:
+    """Listings identify an activity by its millisecond."""
+    if history:
+        activity = replace(activity, time=max(activity.time, history[0].time + 0.002))
+    return (activity, *history)[:ACTIVITIES_KEPT]
 
 
 def _next_activity(
@@ -72,7 +85,8 @@ def _next_activity(
         cause = target.policy.name
         if after < units and (now < target.created + 60 * SCALE_IN_MINUTES or now < changed + 60):
             return None
-        if history and _is_cooling_down(target.policy, history[0], units, after, now):
+        last = next((each for each in history if each.run is None), None)
+        if last and _is_cooling_down(target.policy, last, units, after, now):
             return None
     if after == units or (after < units and now < next_decrease_at(throughput, now)):
         return None

@@ -20,6 +20,7 @@ _GATED_MEMBERS = {
     Feature.TABLE_METADATA: ("recovery_days", "stream_attachments"),
     Feature.AUTO_SCALING: ("scaling", "read_overrides"),
     Feature.THROTTLING: ("insights",),
+    Feature.STACKS: ("replica_requests",),
 }
 
 
@@ -55,8 +56,14 @@ def _check_feature_level(before: Table, after: Table, context: RequestContext) -
     """An older process would drop these members, and would not enforce a stream's policy."""
     for feature, members in _GATED_MEMBERS.items():
         changed = any(getattr(before, member) != getattr(after, member) for member in members)
-        if changed and not context.catalog.topology.enabled(feature):
-            raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
+        if changed:
+            require_feature(feature, context)
+
+
+def require_feature(feature: Feature, context: RequestContext) -> None:
+    """Raises ApiError during an upgrade to the feature's level."""
+    if not context.catalog.topology.enabled(feature):
+        raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
 
 
 async def _wait_for_new_index(table: Table, context: RequestContext) -> None:

@@ -44,7 +44,7 @@ def with_inherited_targets(table: Table, source: str, added: str) -> Table:
     """The table in which the new region `added` starts with the read targets of the region `source`."""
     kept = [each for each in table.scaling if each.dimension.region != added]
     copied = [each for each in kept if each.dimension.region == source]
-    copies = (replace(each, dimension=replace(each.dimension, region=added)) for each in copied)
+    copies = (replace(each, dimension=replace(each.dimension, region=added), actions=()) for each in copied)
     return replace(table, scaling=(*kept, *copies))
 
 

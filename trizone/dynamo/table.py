@@ -131,6 +131,37 @@ class RegionReplica(Base, frozen=True):
     by: str = ""
 
 
+class ReplicaSettings(Base, frozen=True):
+    """The members of a table that each region sets for itself. `since` is that of the region's membership."""
+
+    since: int
+    deletion_protection: bool = False
+    recovery_days: int = 0
+    table_class: str = ""
+    table_class_changed: float = 0.0
+    table_class_changed_before: float = 0.0
+    attachments: Attachments = Attachments()
+    stream_label: str = ""
+    stream_attachments: Attachments = Attachments()
+    insights: dict[str, Insights] = {}
+    """By index name; "" is the table."""
+
+
+class ReplicaRequest(Base, frozen=True):
+    """Asks another region for its settings, and to change them to `wanted` if they are as `expected`."""
+
+    stamp: int  # milliseconds since the epoch
+    expected: ReplicaSettings | None = None
+    wanted: ReplicaSettings | None = None
+
+
+class ReplicaAnswer(Base, frozen=True):
+    """Another region's settings after it had seen the request with this `stamp`."""
+
+    stamp: int
+    settings: ReplicaSettings
+
+
 class ScalingDimension(Base, frozen=True):
     """The read or write units of a table, or of its global `index`."""
 
@@ -151,6 +182,21 @@ class ScalingPolicy(Base, frozen=True):
     disable_scale_in: bool | None = None
 
 
+class ScheduledAction(Base, frozen=True):
+    """Sets a target's bounds on a schedule. Times are seconds since the epoch. None: not given."""
+
+    name: str
+    schedule: str
+    created: float
+    timezone: str = ""
+    start: float | None = None
+    end: float | None = None
+    minimum: int | None = None
+    maximum: int | None = None
+    due: float = 0.0
+    """The next run; 0: never. It advances in the same catalog change as the bounds, so no run is repeated."""
+
+
 class ScalableTarget(Base, frozen=True):
     """The bounds within which auto scaling keeps one dimension. Times are seconds since the epoch."""
 
@@ -164,6 +210,7 @@ class ScalableTarget(Base, frozen=True):
     scale_out_suspended: bool = False
     schedule_suspended: bool = False
     tags: dict[str, str] = {}
+    actions: tuple[ScheduledAction, ...] = ()
 
 
 class Table(Base, frozen=True):
@@ -237,6 +284,11 @@ class Table(Base, frozen=True):
     scaling: tuple[ScalableTarget, ...] = ()
     read_overrides: dict[str, int] = {}
     """The ProvisionedThroughputOverride of each region that has one."""
+    replica_requests: dict[str, ReplicaRequest] = {}
+    """This region's unanswered request to each other region."""
+    replica_answers: dict[str, ReplicaAnswer] = {}
+    answered_stamps: dict[str, int] = {}
+    """The last request of each other region that this one has seen."""
 
     @property
     def stream(self) -> TableStream | None:

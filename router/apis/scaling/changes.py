@@ -1,4 +1,4 @@
-"""The operations of Application Auto Scaling that change targets, policies and tags.
+"""The operations of Application Auto Scaling that change targets, policies, scheduled actions and tags.
 
 A target lives in its table. Once its resource is deleted, it lives in a record of `LEFT_TARGETS`.
 """
@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.scaling_activities import LEFT_TARGETS
+from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import capacity_owner, find_target, with_target
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
@@ -17,9 +18,9 @@ from trizone.router.apis.scaling.listings import POLICY_TYPE, SUSPENSIONS, Body,
 from trizone.router.apis.scaling.protocol import ResourceError
 from trizone.router.context import RequestContext
 from trizone.router.scaling import names
-from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_policy
+from trizone.router.scaling.settings import CONFIGURATION, bounded_target, with_action, with_policy
 from trizone.router.tables.replicas import with_shared_changes
-from trizone.router.tables.table_changes import change_table
+from trizone.router.tables.table_changes import change_table, require_feature
 from trizone.router.tables.tags import TAGS_MAX, tags_of
 
 _Modify = Callable[[ScalableTarget], ScalableTarget | None]
@@ -53,7 +54,7 @@ async def register_target(body: Body, context: RequestContext) -> Body:
 
 
 async def deregister_target(body: Body, context: RequestContext) -> Body:
-    """DeregisterScalableTarget. The policy goes with the target."""
+    """DeregisterScalableTarget. The policy and the scheduled actions go with the target."""
     await _change_existing(body, context, lambda _: None)
     return {}
 
@@ -92,15 +93,28 @@ async def delete_policy(body: Body, context: RequestContext) -> Body:
     return {}
 
 
+async def put_scheduled_action(body: Body, context: RequestContext) -> Body:
+    """PutScheduledAction."""
+    require_feature(Feature.STACKS, context)
+    await _change_existing(body, context, lambda target: with_action(target, body, context.clock.wall()))
+    return {}
+
+
 async def delete_scheduled_action(body: Body, context: RequestContext) -> Body:
-    """DeleteScheduledAction. None can be created, so only the error is open."""
-    await _change_existing(body, context, lambda target: target)
-    raise ApiError(
-        "ObjectNotFoundException",
-        f"No scheduled action found for service namespace: {names.NAMESPACE}, scalable target ID: "
-        f"{names.derived_id(body['ResourceId'], body['ScalableDimension']).hex}, "
-        f"scheduled action name: {body['ScheduledActionName']}",
-    )
+    """DeleteScheduledAction."""
+    name = body["ScheduledActionName"]
+
+    def delete(target: ScalableTarget) -> ScalableTarget:
+        if all(action.name != name for action in target.actions):
+            raise ApiError(
+                "ObjectNotFoundException",
+                f"No scheduled action found for service namespace: {names.NAMESPACE}, scalable target ID: "
+                f"{names.derived_id(body['ResourceId'], body['ScalableDimension']).hex}, scheduled action name: {name}",
+            )
+        return replace(target, actions=tuple(action for action in target.actions if action.name != name))
+
+    await _change_existing(body, context, delete)
+    return {}
 
 
 async def tag_target(body: Body, context: RequestContext) -> Body:

@@ -1,4 +1,4 @@
-"""The operations of Application Auto Scaling that read: targets, policies, activities and tags."""
+"""The operations of Application Auto Scaling that read: targets, policies, activities, schedules and tags."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from trizone.cluster.catalog.scaling_activities import ACTIVITIES, LEFT_TARGETS, activities_id
+from trizone.cluster.catalog.scaling_activities import ACTIVITIES, LEFT_TARGETS, ScalingActivity, activities_id
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import targets_in
-from trizone.dynamo.table import ScalableTarget
+from trizone.dynamo.table import ScalableTarget, ScheduledAction
 from trizone.router.apis.scaling.protocol import ResourceError
 from trizone.router.context import RequestContext
 from trizone.router.scaling import names
@@ -115,25 +115,64 @@ async def describe_activities(body: Body, context: RequestContext) -> Body:
     activities = []
     for key in keys:
         each, activity = found[key]
-        change = f"{each.target.dimension.direction.lower()} capacity units to {activity.after}."
-        bound = f"{'minimum' if activity.after > activity.before else 'maximum'} capacity was set to {activity.after}"
         members = {
             "ActivityId": str(names.derived_id(key)),
-            "Description": f"Setting {change}",
-            "Cause": f"consumed capacity triggered policy {activity.policy}" if activity.policy else bound,
             "StartTime": round(activity.time, 3),
             "EndTime": round(activity.time, 3),
-            "StatusCode": "Successful",
-            "StatusMessage": f"Successfully set {change}",
+            **_describe_activity(activity, each.target.dimension.direction),
         }
         activities.append(each.members() | members)
     return {"ScalingActivities": activities, **rest}
 
 
+def _describe_activity(activity: ScalingActivity, direction: str) -> Body:
+    if run := activity.run:
+        bounds = {"min": run.minimum, "max": run.maximum}
+        change = " and ".join(f"{bound} capacity to {units}" for bound, units in bounds.items() if units is not None)
+        cause = f"scheduled action name {run.name} was triggered"
+    else:
+        change = f"{direction.lower()} capacity units to {activity.after}."
+        bound = f"{'minimum' if activity.after > activity.before else 'maximum'} capacity was set to {activity.after}"
+        cause = f"consumed capacity triggered policy {activity.policy}" if activity.policy else bound
+    failure = run.failure if run else ""
+    return {
+        "Description": f"Setting {change}",
+        "Cause": cause,
+        "StatusCode": "Failed" if failure else "Successful",
+        "StatusMessage": failure or f"Successfully set {change}",
+    }
+
+
 async def describe_scheduled_actions(body: Body, context: RequestContext) -> Body:
-    """DescribeScheduledActions. None can be created."""
-    _page({each.order: each for each in _selected(body, context)}, body)  # checks the request
-    return {"ScheduledActions": []}
+    """DescribeScheduledActions."""
+    wanted = set(body.get("ScheduledActionNames", ()))
+    found = {
+        f"{action.name} {each.order}": (each, action)
+        for each in _selected(body, context)
+        for action in each.target.actions
+        if not wanted or action.name in wanted
+    }
+    keys, rest = _page(found, body)
+    return {"ScheduledActions": [_describe_action(*found[key], context) for key in keys], **rest}
+
+
+def _describe_action(each: RegisteredTarget, action: ScheduledAction, context: RequestContext) -> Body:
+    bounds = {"MinCapacity": action.minimum, "MaxCapacity": action.maximum}
+    members = {
+        "ScheduledActionName": action.name,
+        "ScheduledActionARN": (
+            f"arn:aws:autoscaling:{context.region}:{context.account_id}:scheduledAction:"
+            f"{names.derived_id(each.resource, each.dimension)}:resource/{names.NAMESPACE}/{each.resource}"
+            f":scheduledActionName/{action.name}"
+        ),
+        "Schedule": action.schedule,
+        "Timezone": action.timezone or None,
+        "StartTime": action.start,
+        "EndTime": action.end,
+        "ScalableTargetAction": {bound: units for bound, units in bounds.items() if units is not None},
+        "CreationTime": round(action.created, 3),
+    }
+    return each.members() | {member: value for member, value in members.items() if value is not None}
 
 
 async def list_tags(body: Body, context: RequestContext) -> Body:

@@ -29,6 +29,7 @@ _HANDLERS = {
     "DescribeScheduledActions": listings.describe_scheduled_actions,
     "ListTagsForResource": listings.list_tags,
     "PutScalingPolicy": changes.put_policy,
+    "PutScheduledAction": changes.put_scheduled_action,
     "RegisterScalableTarget": changes.register_target,
     "TagResource": changes.tag_target,
     "UntagResource": changes.untag_target,

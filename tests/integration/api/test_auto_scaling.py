@@ -157,6 +157,31 @@ def test_a_program_can_read_every_setting_of_a_plain_table(east, scaling, table)
     refused("action name: nightly", scaling.delete_scheduled_action, **target(table), ScheduledActionName="nightly")
 
 
+def test_a_scheduled_action_is_stored_run_and_deleted(east, scaling, table):
+    def listed():
+        return scaling.describe_scheduled_actions(**target(table))["ScheduledActions"]
+
+    named = {**target(table), "ScheduledActionName": "nightly"}
+    put, nightly = scaling.put_scheduled_action, {"Schedule": "cron(0 2 * * ? 2199)", "Timezone": "Asia/Tokyo"}
+    bounds = {"ScalableTargetAction": {"MinCapacity": 20}}
+    refused("No scalable target", put, **named, **nightly, **bounds)
+    scaling.register_scalable_target(**target(table), **BOUNDS)
+    refused("Schedule is required", put, **named, **bounds)
+    refused("At least one of", put, **named, **nightly)
+    refused("before StartTime", put, **named, **nightly, **bounds, StartTime=2, EndTime=1)
+    put(**named, **nightly, **bounds, EndTime=5)
+    assert listed()[0].items() >= (named | nightly | bounds).items()
+    assert listed()[0]["EndTime"].timestamp() == 5
+    put(**named, Schedule="rate(1 day)")
+    until("the action has run", lambda: units(east, table) == (5, 20))
+    assert (listed()[0]["Timezone"], "EndTime" in listed()[0]) == ("Asia/Tokyo", False)
+    activities = scaling.describe_scaling_activities(**target(table))["ScalingActivities"]
+    causes = ["minimum capacity was set to 20", "scheduled action name nightly was triggered"]
+    assert [each["Cause"] for each in activities] == causes
+    scaling.delete_scheduled_action(**named)
+    assert listed() == []
+
+
 def test_policies_come_ten_to_a_page(east, scaling):
     for table in [create(east, f"paged-{number}") for number in range(3)]:
         for direction, index in [("Read", ""), ("Write", ""), ("Read", "idx"), ("Write", "idx")]:

@@ -8,13 +8,26 @@ from trizone.cluster.catalog.records import RecordKind
 from trizone.dynamo.table import ScalableTarget, ScalingDimension
 
 
+class ScheduledRun(msgspec.Struct, frozen=True, array_like=True):
+    """The bounds that the scheduled action `name` has set, or why it could not."""
+
+    name: str
+    minimum: int | None
+    maximum: int | None
+    failure: str = ""
+
+
 class ScalingActivity(msgspec.Struct, frozen=True, array_like=True):
-    """One change of provisioned units. `policy` names its cause, and is empty if the target's bounds caused it."""
+    """One change of provisioned units. `policy` names its cause, and is empty if the target's bounds caused it.
+
+    With a `run`, it is a change of the bounds instead.
+    """
 
     time: float
     before: int
     after: int
     policy: str
+    run: ScheduledRun | None = None
 
 
 ACTIVITIES = RecordKind("scaling", tuple[ScalingActivity, ...])

@@ -1,0 +1,164 @@
+"""When a scheduled action of auto scaling runs. Times are seconds since the epoch, and 0 is never.
+
+Sources: "Scheduled scaling" in Application Auto Scaling's user guide, and EventBridge's dialect of cron.
+"""
+
+from __future__ import annotations
+
+import re
+from calendar import monthrange, weekday
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, tzinfo
+from functools import lru_cache
+from itertools import product
+from typing import Final, NamedTuple
+
+from trizone.dynamo.errors import validation
+from trizone.dynamo.table import ScheduledAction
+
+YEAR_MAX: Final = 2199
+END_OF_SCHEDULES: Final = datetime(YEAR_MAX + 1, 1, 1, tzinfo=UTC).timestamp()
+_UNITS_S: Final = {"minute": 60, "hour": 3600, "day": 86_400}
+_MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
+_WEEKDAYS: Final = ("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT")
+_SUNDAY, _SATURDAY = 1, 7
+
+_Days = Callable[[list[int]], list[int]]
+"""From the weekday of each day of a month to the days that match."""
+
+
+class _Cron(NamedTuple):
+    minutes: list[int]
+    hours: list[int]
+    days: _Days
+    months: list[int]
+    years: list[int]
+
+    def after(self, time: float, zone: tzinfo) -> float:
+        local = datetime.fromtimestamp(time, zone)
+        for date, hour in ((date, hour) for date in self._dates(local) for hour in self.hours):
+            for minute in self.minutes if (*date, hour) >= local.timetuple()[:4] else ():
+                found = datetime(*date, hour, minute, tzinfo=zone).timestamp()
+                if found > time and datetime.fromtimestamp(found, zone).timetuple()[3:5] == (hour, minute):
+                    return found  # the second test fails for a time that daylight saving skips
+        return 0
+
+    def _dates(self, first: datetime) -> Iterator[tuple[int, int, int]]:
+        for year, month in product((year for year in self.years if year >= first.year), self.months):
+            start = weekday(year, month, 1) + 1
+            weekdays = [(start + day) % 7 + 1 for day in range(monthrange(year, month)[1])]
+            dates = ((year, month, day) for day in self.days(weekdays))
+            yield from (date for date in dates if date >= (first.year, first.month, first.day))
+
+
+def first_run(action: ScheduledAction, now: float) -> float:
+    """Of an action that is put now. Raises ApiError if its schedule or time zone is invalid."""
+    schedule, zone = _parse(action.schedule), _zone(action.timezone)
+    if isinstance(schedule, datetime):
+        time = schedule.replace(tzinfo=zone).timestamp()
+        return time if time > now - 1 else 0  # it names a whole second
+    if action.start is not None and action.start >= now:
+        return action.start
+    if isinstance(schedule, _Cron):
+        return _until_end(action, schedule.after(now, zone))
+    return _until_end(action, now if action.start is None else now + (action.start - now) % schedule)
+
+
+def last_and_next_run(action: ScheduledAction, now: float) -> tuple[float, float]:
+    """Of an action that is due. Raises ApiError if this machine lacks its time zone."""
+    schedule, now = _parse(action.schedule), max(action.due, min(now, action.end or now))
+    if isinstance(schedule, datetime):
+        return action.due, 0
+    if not isinstance(schedule, _Cron):
+        last = action.due + (now - action.due) // schedule * schedule
+        return last, _until_end(action, last + schedule)
+    zone, last, high = _zone(action.timezone), action.due, now
+    while 0 < (following := schedule.after(last, zone)) <= now:  # bisects, for the downtime may have been long
+        middle = (following + high) / 2
+        later = schedule.after(middle, zone)
+        last, high = (later, high) if 0 < later <= now else (following, middle)
+    return last, _until_end(action, following)
+
+
+def _until_end(action: ScheduledAction, time: float) -> float:
+    return time if action.end is None or time <= action.end else 0
+
+
+def _zone(name: str) -> tzinfo:
+    if name in ("", "UTC", "Etc/UTC"):
+        return UTC
+    from zoneinfo import ZoneInfo
+
+    try:
+        return ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        raise validation(f"The time zone {name} is not known: give an IANA name, or install tzdata") from None
+
+
+@lru_cache(maxsize=256)
+def _parse(text: str) -> datetime | int | _Cron:
+    """A local time, an interval in seconds, or cron's fields."""
+    try:
+        if match := re.fullmatch(r"at\(((?:19[7-9]|2[01]\d)\d-\d\d-\d\dT\d\d:\d\d:\d\d)\)", text, re.ASCII):
+            return datetime.fromisoformat(match[1])
+        if match := re.fullmatch(r"rate\(([1-9]\d{0,8}) +(minute|hour|day)s?\)", text, re.ASCII):
+            return int(match[1]) * _UNITS_S[match[2]]
+        if text.isascii() and (match := re.fullmatch(r"cron\(\s*(\S+(?:\s+\S+){5})\s*\)", text)):
+            minute, hour, day, month, day_of_week, year = match[1].upper().split()
+            days, months = _days(day, day_of_week), _values(month, 1, 12, _MONTHS)
+            return _Cron(_values(minute, 0, 59), _values(hour, 0, 23), days, months, _values(year, 1970, YEAR_MAX))
+    except ValueError as error:
+        raise validation(f"Invalid schedule expression {text}: {error}") from None
+    raise validation(
+        "Schedule expressions must have the following syntax: rate(<number> <minutes|hours|days>), "
+        "cron(<minute> <hour> <day of month> <month> <day of week> <year>) or at(yyyy-mm-ddThh:mm:ss)"
+    )
+
+
+def _days(day: str, day_of_week: str) -> _Days:
+    if day_of_week in ("?", "*") and day != "?":
+        return _days_of_month(day)
+    if day not in ("?", "*") or day_of_week == "?":
+        raise ValueError("give either the day of the month or the day of the week, and ? for the other")
+    if match := re.fullmatch(r"(\w+)(?:L|#([1-5]))", day_of_week):
+        wanted = [_number(match[1], 1, 7, _WEEKDAYS)]
+        chosen = slice(int(match[2]) - 1, int(match[2])) if match[2] else slice(-1, None)
+    else:
+        wanted, chosen = [_SATURDAY] if day_of_week == "L" else _values(day_of_week, 1, 7, _WEEKDAYS), slice(None)
+    return lambda weekdays: [number for number, each in enumerate(weekdays, 1) if each in wanted][chosen]
+
+
+def _days_of_month(day: str) -> _Days:
+    if day == "L":
+        return lambda weekdays: [len(weekdays)]
+    if day.endswith("W"):
+        near = 0 if day == "LW" else _number(day[:-1], 1, 31)
+        return lambda weekdays: _nearest_workday(weekdays, near or len(weekdays))
+    wanted = _values(day, 1, 31)
+    return lambda weekdays: [each for each in wanted if each <= len(weekdays)]
+
+
+def _nearest_workday(weekdays: list[int], near: int) -> list[int]:
+    workdays = [number for number, each in enumerate(weekdays, 1) if each not in (_SATURDAY, _SUNDAY)]
+    return [min(workdays, key=lambda each: abs(each - near))] if near <= len(weekdays) else []
+
+
+def _values(field: str, low: int, high: int, names: tuple[str, ...] = ()) -> list[int]:
+    """A list of values, ranges and steps. A range may wrap, as in FRI-MON."""
+    found: set[int] = set()
+    for part in field.split(","):
+        span, slash, step = part.partition("/")
+        first, dash, last = span.partition("-")
+        start = low if span == "*" else _number(first, low, high, names)
+        end = _number(last, low, high, names) if dash else high if slash or span == "*" else start
+        values = [*range(start, end + 1)] if start <= end else [*range(start, high + 1), *range(low, end + 1)]
+        found.update(values[:: _number(step, 1, high + 1) if slash else 1])
+    return sorted(found)
+
+
+def _number(text: str, low: int, high: int, names: tuple[str, ...] = ()) -> int:
+    if text in names:
+        return names.index(text) + 1
+    if not text.isdigit() or not low <= int(text) <= high:
+        raise ValueError(f"'{text}' is not a number from {low} to {high}")
+    return int(text)
