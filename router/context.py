@@ -42,6 +42,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
     host: str = ""
     settings: RouterSettings | None = None
     storage: ObjectStorage | None = None
+    check_in_replica: Any = None
     caller: Any = None
     invoke: Any = None
     _once: bytes = b""

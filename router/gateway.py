@@ -23,6 +23,7 @@ from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
+from trizone.dynamo.table import Table
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
 from trizone.router.access.sigv4 import Request, access_key
@@ -101,7 +102,7 @@ class Gateway:
         self.targets = operations_by_target(apis)
         self._apis = apis
         self._by_name = operations_by_name(apis)
-        self._context = replace(context, invoke=self.invoke)
+        self._context = replace(context, invoke=self.invoke, check_in_replica=self.check_in_replica)
         self._executor, self._clock = context.executor, context.clock
         self._arns = Arns(context.region, context.account_id)
         self._guard = guard
@@ -170,6 +171,14 @@ class Gateway:
         journey.result = asyncio.get_running_loop().create_future()
         self._run(journey.make_plan(), journey)
         return await journey.result
+
+    def check_in_replica(self, name: str, body: dict[str, Any], caller: Principal | None, replica: Table) -> None:
+        """Validate and authorize a request for the table of another region. Raises ApiError."""
+        operation = self._by_name[name]
+        operation.shape.validate(body)
+        if self._guard is not None:
+            assert caller is not None
+            self._guard.authorize(caller, operation, body, final=True, replica=replica)
 
     def abandon(self, received: HttpRequest) -> None:
         """Drop what can be dropped of an unanswered request whose client has gone."""

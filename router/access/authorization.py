@@ -16,6 +16,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.policy import Statement, Verdict, condition_keys, policy_of, verdict
 from trizone.dynamo.policy_conditions import Context
+from trizone.dynamo.table import Table
 from trizone.router.access.credentials import Account
 from trizone.router.access.permissions import AccessRequest, Arns, on_item, on_rows
 from trizone.router.api import Operation
@@ -63,15 +64,17 @@ def check_access(
     region: str,
     *,
     final: bool = False,
+    replica: Table | None = None,
 ) -> None:
     """Raises `AccessDeniedException` unless the user has all permissions. Raises UnknownTable if the catalog must be
-    refreshed first; `final` says that it was.
+    refreshed first; `final` says that it was. `replica` is the request's table if that is in another `region`.
     """
     if account.admin:
         return
     asked = list(operation.permissions(body, Arns(region, account.account_id, topology.records)))
     for ask in asked:
-        _check(account, ask, topology, circumstances, region, final)
+        table = replica or _table_of(ask, topology, final)
+        _check(account, ask, table, circumstances, region, final)
     _keep_if_sure(account, operation, body, asked)
 
 
@@ -97,15 +100,19 @@ def _keep_if_sure(account: Account, operation: Operation, body: dict[str, Any], 
         account.sure.add((operation.name, body["TableName"], body.get("IndexName")))
 
 
-def _check(
-    account: Account, ask: AccessRequest, topology: Topology, circumstances: ConditionContext, region: str, final: bool
-) -> None:
-    own, wanted = account.applicable(ask.action, ask.resource)
+def _table_of(ask: AccessRequest, topology: Topology, final: bool) -> Table | None:
     table = topology.table_named(ask.table) if ask.table else None
     if ask.action in _STREAM_ACTIONS:  # a deleted table's stream keeps its policies, whatever has the name now
         label = stream_label(ask.resource)
         if label != "*" or final:  # a listing would include the streams of a new table that is still unknown here
             table = stream_owner(topology, ask.table, label) or table
+    return table
+
+
+def _check(
+    account: Account, ask: AccessRequest, table: Table | None, circumstances: ConditionContext, region: str, final: bool
+) -> None:
+    own, wanted = account.applicable(ask.action, ask.resource)
     if ((table is None and ask.table and ask.exists) or not ask.is_known) and not final:
         if any(each.deny and not each.conditions for each in own):
             raise denied(account.arn, ask, "with an explicit deny in an identity-based policy")

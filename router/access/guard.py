@@ -12,6 +12,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
 from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, is_sure
 from trizone.router.access.credentials import Account, Credentials
 from trizone.router.access.sigv4 import SERVICE, Request, Verifier
@@ -65,7 +66,15 @@ class Guard:
             return Principal("", None, circumstances)
         return Principal(access_key, key.account, circumstances)
 
-    def authorize(self, caller: Principal, operation: Operation, body: dict[str, Any], *, final: bool = False) -> None:
+    def authorize(
+        self,
+        caller: Principal,
+        operation: Operation,
+        body: dict[str, Any],
+        *,
+        final: bool = False,
+        replica: Table | None = None,
+    ) -> None:
         """Whether the caller may do it. Raises ApiError, and UnknownTable unless `final`: see `check_access`."""
         account = caller.account
         if account is None or account.admin:
@@ -74,7 +83,8 @@ class Guard:
         if is_sure(account, operation, body, topology):
             return
         try:
-            check_access(account, operation, body, topology, caller.circumstances, self._region, final=final)
+            region = replica.region if replica else self._region
+            check_access(account, operation, body, topology, caller.circumstances, region, final=final, replica=replica)
         except UnknownTable:
             if self._enforces:
                 raise

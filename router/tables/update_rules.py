@@ -1,4 +1,4 @@
-"""Which changes one UpdateTable request may combine. Most must be the only change.
+"""Which changes one UpdateTable request may combine. Most must be the only change, and the class changes rarely.
 
 Texts and their order: as DynamoDB answered in October 2026, see DDB-TABLE-174, 224, 359, 382, 433 and 449 in the
 findings of AWS's controller for Kubernetes (aws-controllers-k8s/dynamodb-controller, docs/api-quirks).
@@ -9,9 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from trizone.dynamo.errors import ApiError, validation
+import msgspec
+
+from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.dynamo.table import Table
 from trizone.router.tables.table_checks import INVALID
 
+CLASS_CHANGES_WINDOW_S: Final = 30 * 86_400
 CHANGES: Final = (
     "ProvisionedThroughput",
     "BillingMode",
@@ -87,3 +91,14 @@ def _check_together(wanted: set[str], body: dict[str, Any]) -> None:
 
 def _invalid(text: str) -> ApiError:
     return validation(f"{INVALID}{text}")
+
+
+def with_class(table: Table, wanted: str, now: float) -> Table:
+    """The class may change twice in 30 days. Naming the current class does not count."""
+    if wanted == (table.table_class or "STANDARD"):
+        return msgspec.structs.replace(table, table_class=wanted)
+    if table.table_class_changed_before and now < table.table_class_changed_before + CLASS_CHANGES_WINDOW_S:
+        raise limit_exceeded("Subscriber limit exceeded: Updates to TableClass are limited to 2 times in 30 day(s).")
+    return msgspec.structs.replace(
+        table, table_class=wanted, table_class_changed=now, table_class_changed_before=table.table_class_changed
+    )

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from trizone.dynamo.table import RegionReplica, Table
+from trizone.dynamo.table import Attachments, RegionReplica, ReplicaSettings, Table
 
 OWN: Final = 0
 """The origin number of this region's own writes."""
@@ -23,12 +23,22 @@ FIRST_OTHER: Final = 2
 AHEAD_MS_MAX: Final = 60_000
 """A change stamped further ahead of the local clock is not applied, because one of the clocks must be wrong."""
 
+REQUEST_S: Final = 30.0
+"""How long a caller waits for another region's answer. An older request changes nothing."""
+
 PRESENT: Final = ("CREATING", "FILLING", "ACTIVE")
 """States of a region that gets every change."""
 
 
 _RANKS: Final = {"CUT_OFF": 1, "CREATION_FAILED": 1, "DELETING": 2, "REMOVED": 2}
 """Breaks ties between entries with the same time: the higher rank wins. Present regions have rank 0."""
+_PLAIN_SETTINGS: Final = (
+    "deletion_protection",
+    "recovery_days",
+    "table_class",
+    "table_class_changed",
+    "table_class_changed_before",
+)
 
 
 class Version(NamedTuple):
@@ -180,6 +190,9 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         insights={},
         deletion_protection=False,
         on_demand_switches=(),
+        replica_requests={},
+        replica_answers={},
+        answered_stamps={},
         throughput=msgspec.structs.replace(told.throughput, read=told.read_overrides.get(region, told.throughput.read)),
         global_indexes=tuple(
             msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False)
@@ -189,3 +202,35 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         streams=told.streams[-1:] if told.stream is not None else (),
     )
     return with_entries(made, [replica for replica in told.replicas if replica.region != region])
+
+
+def settings_of(table: Table) -> ReplicaSettings:
+    """The settings of the table's own region."""
+    own, label = replica_of(table, table.region), table.stream.label if table.stream else ""
+    return ReplicaSettings(
+        since=own.since if own else 0,
+        attachments=Attachments(table.tags, table.resource_policy, table.policy_revision),
+        stream_label=label,
+        stream_attachments=table.stream_attachments.get(label, Attachments()),
+        insights={name: table.insights[owner] for name, owner in _owner_ids(table).items() if owner in table.insights},
+        **{member: getattr(table, member) for member in _PLAIN_SETTINGS},
+    )
+
+
+def with_settings(table: Table, settings: ReplicaSettings) -> Table:
+    """The table with these settings, but for those of an index or a stream that it lacks."""
+    of_streams = {label: each for label, each in table.stream_attachments.items() if label != settings.stream_label}
+    if settings.stream_attachments != Attachments() and table.stream and table.stream.label == settings.stream_label:
+        of_streams[settings.stream_label] = settings.stream_attachments
+    owners = _owner_ids(table)
+    return msgspec.structs.replace(
+        table,
+        stream_attachments=of_streams,
+        insights={owners[name]: each for name, each in settings.insights.items() if name in owners},
+        **msgspec.structs.asdict(settings.attachments),
+        **{member: getattr(settings, member) for member in _PLAIN_SETTINGS},
+    )
+
+
+def _owner_ids(table: Table) -> dict[str, int]:
+    return {"": table.id} | {index.name: index.table for index in table.global_indexes if index.table}

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import Final
 
 import msgspec
 
+from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2
@@ -32,7 +34,7 @@ from trizone.dynamo.table import RegionReplica, Table, decode_table, encode_tabl
 from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
-from trizone.replicator.shared_settings import with_newer_settings
+from trizone.replicator.shared_settings import with_answer, with_newer_settings, with_request_served
 from trizone.replicator.tombstones import Tombstones
 
 LOST_SECONDS: Final = 60.0
@@ -210,8 +212,16 @@ class RegionMembership:
             here = self._catalog.topology.table_named(name)
             if here is None or not here.region or here.status != "ACTIVE" or told.region != region:
                 continue
-            if _take_over(here, told) != here:
-                await change_table(self._catalog, name, lambda table, told=told: _take_over(table, told))  # type: ignore[misc]
+            if self._merged(told, here) != here:
+                await change_table(self._catalog, name, partial(self._merged, told))
+
+    def _merged(self, told: Table, here: Table) -> Table:
+        if not is_same_table(here, told):  # after a conflict, the name may belong to a new table
+            return here
+        here = with_newer_settings(with_entries(here, told.replicas), told)
+        if not self._catalog.topology.enabled(Feature.STACKS):
+            return here
+        return with_answer(with_request_served(here, told, self._clock.wall()), told)
 
     async def _step(self, table: Table, region: str, theirs: Mapping[str, Table] | None) -> None:
         """The next step with one region of one table."""
@@ -312,12 +322,6 @@ def can_be_adopted(here: Table, told: Table) -> bool:
         and here.stream is not None
         and here.stream.view == "NEW_AND_OLD_IMAGES"
     )
-
-
-def _take_over(here: Table, told: Table) -> Table:
-    if not is_same_table(here, told):  # after a conflict, the name may belong to a new table
-        return here
-    return with_newer_settings(with_entries(here, told.replicas), told)
 
 
 def _joined_before(here: Table, entry: RegionReplica) -> regions_pb2.JoinReply:

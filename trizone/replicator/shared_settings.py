@@ -1,10 +1,37 @@
-"""Settings shared by all regions of a global table: time to live, global indexes, billing. The last writer wins."""
+"""Takes over settings from another region's definition of a global table.
+
+All regions share time to live, global indexes and billing, and the last writer wins. The settings of a single replica
+change only on request: see `router.replica_calls`.
+"""
 
 from __future__ import annotations
 
 import msgspec
 
-from trizone.dynamo.table import Index, Table, Throughput
+from trizone.dynamo.regions import REQUEST_S, settings_of, with_settings
+from trizone.dynamo.table import Index, ReplicaAnswer, Table, Throughput
+
+
+def with_request_served(here: Table, told: Table, now: float) -> Table:
+    """The table after the other region's request, which takes effect once, soon, and over no change made here."""
+    request = told.replica_requests.get(here.region)
+    if request is None or request.stamp <= here.answered_stamps.get(told.region, 0):
+        return here
+    if request.wanted and request.expected == settings_of(here) and now < request.stamp / 1000 + REQUEST_S:
+        here = with_settings(here, request.wanted)
+    return msgspec.structs.replace(here, answered_stamps=here.answered_stamps | {told.region: request.stamp})
+
+
+def with_answer(here: Table, told: Table) -> Table:
+    """The table with the other region's answer in place of the request, once there is one."""
+    request, stamp = here.replica_requests.get(told.region), told.answered_stamps.get(here.region, 0)
+    if request is None or stamp < request.stamp:
+        return here
+    return msgspec.structs.replace(
+        here,
+        replica_requests={region: each for region, each in here.replica_requests.items() if region != told.region},
+        replica_answers=here.replica_answers | {told.region: ReplicaAnswer(stamp, settings_of(told))},
+    )
 
 
 def with_newer_settings(here: Table, told: Table) -> Table:

@@ -7,12 +7,13 @@ from typing import Any
 import msgspec
 import orjson
 
-from trizone.dynamo.errors import limit_exceeded, validation
+from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import without_orphaned_targets
 from trizone.dynamo.table import Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
+from trizone.router.replica_calls import check_unprotected
 from trizone.router.tables import table_checks as checks
 from trizone.router.tables import warm_throughput
 from trizone.router.tables.encryption import changed_key
@@ -23,10 +24,9 @@ from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
 from trizone.router.tables.table_lookup import find_table
-from trizone.router.tables.update_rules import check_changes
+from trizone.router.tables.update_rules import check_changes, with_class
 from trizone.router.tables.warm_throughput import show_warming, with_warmth
 
-CLASS_CHANGES_WINDOW_S = 30 * 86_400
 NOT_SUPPORTED = (
     "MultiRegionConsistency",
     "GlobalTableWitnessUpdates",
@@ -43,6 +43,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         before: list[Table] = []
+        if removed := [each["Delete"]["RegionName"] for each in body.get("ReplicaUpdates") or () if each.get("Delete")]:
+            await check_unprotected(body["TableName"], removed, context)
 
         def change(table: Table) -> Table:
             before[:] = [table]
@@ -91,7 +93,7 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     if "DeletionProtectionEnabled" in body:
         changes["deletion_protection"] = body["DeletionProtectionEnabled"]
     if "TableClass" in body:
-        table = _with_class(table, body["TableClass"], now)
+        table = with_class(table, body["TableClass"], now)
     if "SSESpecification" in body:
         changes["sse_key"] = changed_key(table.sse_key, body["SSESpecification"], context.region, context.account_id)
     changed = msgspec.structs.replace(table, **changes)
@@ -99,17 +101,6 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
         changed, body.get("ReplicaUpdates") or [], context.region, context.catalog.regions, now
     )
     return with_shared_changes(before, changed, now)
-
-
-def _with_class(table: Table, wanted: str, now: float) -> Table:
-    """The class may change twice in 30 days. Naming the current class does not count."""
-    if wanted == (table.table_class or "STANDARD"):
-        return msgspec.structs.replace(table, table_class=wanted)
-    if table.table_class_changed_before and now < table.table_class_changed_before + CLASS_CHANGES_WINDOW_S:
-        raise limit_exceeded("Subscriber limit exceeded: Updates to TableClass are limited to 2 times in 30 day(s).")
-    return msgspec.structs.replace(
-        table, table_class=wanted, table_class_changed=now, table_class_changed_before=table.table_class_changed
-    )
 
 
 def _with_billing(table: Table, body: dict[str, Any], now: float) -> Table:
