@@ -92,7 +92,7 @@ class TemplateDocument:
 
 def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> TemplateDocument:
     """CloudFormation reads YAML 1.1, where `yes` and `off` are booleans. Serverless does not."""
-    text = _decoded(body, file)
+    text = decoded(body, file)
     builder = _TreeBuilder(file)
     if text.lstrip().startswith("{") and not file.endswith((".yml", ".yaml")):
         _read_json(text, builder)
@@ -101,7 +101,7 @@ def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> Te
     return TemplateDocument(builder.root, file, tuple(builder.warnings))
 
 
-def _decoded(body: str | bytes, file: str) -> str:
+def decoded(body: str | bytes, file: str) -> str:
     too_large = TemplateLimitError(f"The template is larger than {MAX_BYTES:,} bytes; split it.", file=file)
     if len(body) > 2 * MAX_BYTES + 2:
         raise too_large
@@ -220,6 +220,7 @@ class _TreeBuilder:
         elif parent.key is None:
             # Unquoted, {{resolve:ssm:name}} and the {{name}} of other tools are mappings used as keys.
             parent.key = (value if isinstance(value, str) else json.dumps(value), line)
+            self._count(0, 0 if isinstance(value, str) else len(parent.key[0]), 0, line)
         else:
             key, line = parent.key
             if key == "<<":

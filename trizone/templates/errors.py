@@ -24,7 +24,7 @@ class TemplateError(Exception):
         place = f"{self.file}:{self.line}" if self.file and self.line else self.file
         place = place or (f"line {self.line}" if self.line else "")
         steps = self.path[1:] if self.logical_id else self.path
-        path = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in steps).removeprefix(".")
+        path = "".join(f"[{each}]" if isinstance(each, int) else f".{each[:255]}" for each in steps).removeprefix(".")
         return ": ".join(filter(None, (place, path, self.reason)))
 
 

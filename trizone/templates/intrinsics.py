@@ -91,6 +91,7 @@ class IntrinsicEvaluator:
     def condition(self, name: Any, path: TemplatePath) -> bool:
         conditions = members(self.template.get("Conditions"))
         if not isinstance(name, str) or name not in conditions:
+            self.work.spend(path, 1, len(str(name)))
             raise TemplateError(f"Template format error: Unresolved dependencies [{name}] in the Conditions.", path)
         if name not in self._conditions:
             with self.visiting(("Conditions", name)):
@@ -117,6 +118,7 @@ class IntrinsicEvaluator:
             return kept if kept or not node or rescue is None else None
         if not isinstance(node, dict):
             return node
+        self.work.spend(path, 0, sum(map(len, node)))
         if "Fn::Transform" in node:
             self._call("Fn::Transform", None, path)
         return {key: it for key, each in node.items() if (it := self.value(each, (*path, key), rescue)) is not None}
@@ -197,7 +199,7 @@ class IntrinsicEvaluator:
     def _substitute(self, argument: Any, path: TemplatePath) -> Any:
         match argument:
             case str(text) | [str(text)]:
-                variables = {}
+                variables: dict[str, Any] = {}
             case [str(text), dict(variables)]:
                 pass
             case _ if (
@@ -246,7 +248,8 @@ class IntrinsicEvaluator:
                 return self.value(found, ("Mappings", *keys))
         if has_default:
             return self.value(argument[3]["DefaultValue"], (*path, 3, "DefaultValue"))
-        raise TemplateError(f"Template error: Unable to get mapping for {'::'.join(keys)}", path)
+        name = "::".join(keys)  # often keyed by real accounts and regions
+        return self._names.stand_in(name, f"Template error: Unable to get mapping for {name}", path)
 
     def _truth(self, node: Any, path: TemplatePath) -> bool:
         if isinstance(node, dict) and list(node) == ["Condition"]:

@@ -21,7 +21,7 @@ class LoopExpander:
         self.passed_over: list[TemplateError] = []
 
     def expand(self, node: Any, path: TemplatePath, bound: Mapping[str, str]) -> Any:
-        self._evaluator.work.spend(path)
+        self._evaluator.work.spend(path, 1, len(node) if isinstance(node, str) else 0)
         if isinstance(node, list):
             items = LinedList()
             for at, each in enumerate(node):
@@ -30,7 +30,7 @@ class LoopExpander:
         if not isinstance(node, dict):
             return self._filled(node, path, bound) if isinstance(node, str) and self._is_sub(path) else node
         if len(node) == 1 and isinstance(node.get("Ref"), str) and node["Ref"] in bound:
-            return bound[node["Ref"]]
+            return self.expand(bound[node["Ref"]], path, {})
         result = LinedDict()
         self._add(result, node, path, bound)
         return result
@@ -57,7 +57,7 @@ class LoopExpander:
                 try:
                     items = self._evaluator.value(self.expand(collection, (*path, 1), bound), (*path, 1))
                 except UnknownValueError as error:
-                    if "dynamodb" in str(fragment).lower() or len(path) > 2:
+                    if len(path) > 2 or re.search("(?i)dynamodb|SimpleTable", str(fragment)):
                         raise
                     self.passed_over.append(error)
                     return []

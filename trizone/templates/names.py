@@ -51,7 +51,7 @@ class StackNames:
         self.imports: set[str] = set()
         self._exports, self._supported = exports, supported
         self._values: dict[str, Any] = {}
-        self._pseudo = {
+        self._pseudo: dict[str, Any] = {
             "AWS::AccountId": scope.account_id,
             "AWS::NotificationARNs": [],
             "AWS::NoValue": None,

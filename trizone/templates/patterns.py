@@ -2,30 +2,33 @@
 
 from __future__ import annotations
 
-import warnings
+from collections.abc import Callable, Mapping
 from re import _parser, error  # type: ignore[attr-defined]
 from typing import Any, Final
 
 from trizone.templates.errors import WorkAllowance
 
-_CATEGORIES: Final = {
+_CATEGORIES: Final[Mapping[str, Callable[[str], bool]]] = {
     "DIGIT": str.isdigit,
     "SPACE": str.isspace,
     "WORD": lambda character: character.isalnum() or character == "_",
 }
 _IGNORE_CASE: Final = 2
+_SET_OPERATIONS: Final = ("[[", "&&", "||", "--", "~~")  # Java has them, and Python warns of them
+MAX_PATTERN: Final = 2_000
 
 
 def matches(pattern: str, text: str, work: WorkAllowance) -> bool | None:
-    """None for syntax that only Java has, and for back references."""
+    """None for syntax that only Java has, back references and very long patterns."""
+    if len(pattern) > MAX_PATTERN or any(each in pattern for each in _SET_OPERATIONS):
+        return None
     work.spend((), len(pattern))
     try:
-        with warnings.catch_warnings(action="error"):  # Java reads nested classes in another way
-            parsed = _parser.parse(pattern)
+        parsed = _parser.parse(pattern)
         if parsed.state.flags & _IGNORE_CASE:
             return None
         return len(text) in _PositionSets(text, work).after(parsed, {0})
-    except (error, NotImplementedError, RecursionError, OverflowError, ValueError, Warning):
+    except (error, NotImplementedError, RecursionError, OverflowError, ValueError):
         return None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from trizone.templates import kinds
-from trizone.templates.document import LinedDict, members, place_of
+from trizone.templates.document import LinedDict, listed, members, place_of
 from trizone.templates.errors import TemplateError, TemplatePath, WorkAllowance
 from trizone.templates.intrinsics import function_of
 
@@ -24,11 +24,9 @@ def expand_sam(template: dict[str, Any], work: WorkAllowance) -> LinedDict:
             continue
         resources[name] = resource = LinedDict(resource)
         defaults = members(shared.get(kind.rpartition(":")[2]))
-        ignored = resource.get("IgnoreGlobals")
-        work.spend(path, len(defaults))
-        if ignored:
-            kept = {key: each for key, each in defaults.items() if isinstance(ignored, list) and key not in ignored}
-            defaults = kept
+        work.spend(path, len(defaults), len(str(defaults)))
+        if ignored := set(map(str, listed(resource.get("IgnoreGlobals")))):
+            defaults = {key: each for key, each in defaults.items() if not ignored & {key, "*"}}
         if not isinstance(own := resource.get("Properties") or {}, dict):
             raise TemplateError("Properties must be a mapping.", (*path, "Properties"))
         resource["Properties"] = properties = LinedDict(merged(defaults, own, work))
@@ -39,6 +37,7 @@ def expand_sam(template: dict[str, Any], work: WorkAllowance) -> LinedDict:
         for event_name, event in events.items():
             if members(event).get("Type") == "DynamoDB":
                 here = (*path, "Properties", "Events", event_name)
+                work.spend(here, 1, len(name) + len(str([resource.get(key) for key in _INHERITED])))
                 if name + event_name in resources:
                     raise TemplateError(f"The event needs the logical id {name}{event_name}, which is taken.", here)
                 resources.put(name + event_name, _mapping(name, resource, event, here), place_of(events, event_name))

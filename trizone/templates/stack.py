@@ -24,6 +24,7 @@ __all__ = [
 ]  # fmt: skip
 
 MAX_RESOURCES: Final = 2_000  # CloudFormation allows 500, but Serverless plugins split larger services
+MAX_WARNINGS: Final = 200
 LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
 
 _POLICIES: Final = {
@@ -145,7 +146,8 @@ class StackTemplate:
             raise self._document.locate(TemplateLimitError("The template's references nest too deeply.")) from None
 
     def _warn(self, reason: str, path: TemplatePath) -> None:
-        self._warnings[str(self._document.locate(TemplateError(reason, path)))] = None
+        if len(self._warnings) < MAX_WARNINGS:
+            self._warnings[str(self._document.locate(TemplateError(reason, path)))] = None
 
     def _check_sections(self) -> None:
         data = self._document.data
@@ -170,9 +172,9 @@ class StackTemplate:
             for error in loops.passed_over:
                 self._warn(f"The loop is left out. {error.reason}", error.path)
             self._notes.clear()
+        self._evaluator.template = data = expand_sam(data, self._evaluator.work)
         if len(data["Resources"]) > MAX_RESOURCES:
             raise TemplateLimitError(f"The template has more than {MAX_RESOURCES:,} resources.", ("Resources",))
-        self._evaluator.template = data = expand_sam(data, self._evaluator.work)
         self._document = replace(self._document, data=data)
 
     def _type(self, logical_id: str) -> str:
@@ -290,6 +292,7 @@ class StackTemplate:
         """Replaces or drops what makes no difference to a local table."""
         steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
         label = re.sub("[^A-Za-z0-9_-]+", "-", error.name.removesuffix(".Arn")).strip("-")[:64] or "unknown"
+        placeholder: str | None
         match steps[3:]:
             case [*_, "SSESpecification", "KMSMasterKeyId"]:
                 placeholder = f"alias/{label}"

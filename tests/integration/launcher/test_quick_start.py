@@ -10,7 +10,7 @@ import trizone
 from tests.support.sources import ROOT
 
 HEAVY = (
-    *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client"),
+    *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
     *("trizone.cli", "trizone.formats.reader", "trizone.launcher.composition", "trizone.replicator"),
     *(
         "trizone.router.partiql",

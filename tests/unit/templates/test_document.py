@@ -51,9 +51,10 @@ def test_the_last_of_two_equal_keys_counts_with_a_warning(text):
 DOUBLING = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(40))
 REFUSED = {
     "larger than": "a: " + "x" * 2**20,
-    "nested more than": "a: " + "[" * 100_000,
+    "nest": "a: " + "[" * 100_000,
     "levels deep": '{"a":' + "[" * 100_000,
     "expands to more than": DOUBLING,
+    "4,194,304 characters": "a: " + "{? " * 50 + "b" + " : 1}" * 50,
     "aliases": "a: &a 1\nb: [" + "*a," * 3000 + "]",
     "no complete anchor": "a: &a [*a]",
     "line 2: A second YAML": "a: 1\n--- {}",

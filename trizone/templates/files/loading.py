@@ -1,0 +1,112 @@
+"""Loads a path as a template, whatever its kind. Nothing is run or fetched."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from trizone.templates.document import (
+    MAX_DEPTH,
+    LinedDict,
+    LinedList,
+    TemplateDocument,
+    decoded,
+    members,
+    parse,
+    place_of,
+)
+from trizone.templates.errors import TemplateError, TemplateLimitError, TemplatePath, WorkAllowance
+from trizone.templates.files.cdk import MANIFEST, choose_stack
+from trizone.templates.files.reading import LoadedTemplate, LoadOptions, ProjectFiles, read_bytes, stack_name
+from trizone.templates.files.serverless import load_service
+
+__all__ = ["LoadOptions", "LoadedTemplate", "load"]
+
+_CODE_SUFFIXES: Final = (".ts", ".js", ".mjs", ".cjs", ".mts", ".cts", ".py")
+_USUAL_NAMES: Final = (
+    "cdk.out", "template.yaml", "template.yml", "template.json", "serverless.yml", "serverless.yaml", "serverless.json",
+    "serverless.ts", "serverless.js", MANIFEST,
+)  # fmt: skip
+
+
+def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
+    """`path` is a template, a Serverless service, a `cdk.out` folder, or a folder that has one of them."""
+    options = options or LoadOptions()
+    if os.path.isdir(path):
+        if not (found := next((path / each for each in _USUAL_NAMES if os.path.exists(path / each)), None)):
+            raise TemplateError(
+                "The folder has no template.yaml, serverless.yml or output of cdk synth.", file=str(path)
+            )
+        return load(found, options)
+    if path.suffix in _CODE_SUFFIXES:
+        tool = "serverless print > printed.yml" if path.stem == "serverless" else "cdk synth"
+        raise TemplateError(
+            f"This is a program, and loading runs no code; give the result of `{tool}`.", file=str(path)
+        )
+    body = read_bytes(path)
+    document = parse(body, str(path))
+    sections = members(document.data)
+    if "Resources" not in sections:
+        if "artifacts" in sections:
+            stack = choose_stack(path.parent, options.stack)
+            loaded = _template(read_bytes(stack.template), stack.template, options)
+            return replace(loaded, name=stack_name(stack.name), region=stack.region)
+        if "service" in sections or "provider" in sections:
+            return load_service(parse(body, str(path), old_booleans=False), path.parent, options)
+        reason = "This is not a template: it has neither Resources, as CloudFormation's, nor service, as Serverless's."
+        raise TemplateError(
+            "This is a CDK project; run cdk synth and give cdk.out." if "app" in sections else reason, file=str(path)
+        )
+    return _template(body, path, options, document)
+
+
+def _template(
+    body: bytes, path: Path, options: LoadOptions, document: TemplateDocument | None = None
+) -> LoadedTemplate:
+    document, text = document or parse(body, str(path)), decoded(body, str(path))
+    if "AWS::Include" in text:
+        files = ProjectFiles(path.parent)
+        try:
+            data = _included(document.data, (), files, WorkAllowance())
+        except TemplateError as error:
+            raise document.locate(error) from None
+        document = replace(document, data=data, warnings=(*document.warnings, *files.warnings))
+    if "AWS::Include" in text or text.lstrip().startswith("{"):
+        text = json.dumps(document.data, separators=(",", ":"), ensure_ascii=False)
+    stem = path.name.partition(".")[0]
+    name = stack_name(path.resolve().parent.name if stem == "template" else stem)
+    return LoadedTemplate(text, document, name, path.parent, options.parameters)
+
+
+def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllowance) -> Any:
+    """Puts local files in the place of `AWS::Include`, except in resources that are skipped anyway."""
+    work.spend(path, 1, len(node) if isinstance(node, str) else 0)
+    if len(path) > MAX_DEPTH:
+        raise TemplateLimitError("The included files nest too deeply.", path[:6])
+    if isinstance(node, list):
+        items = LinedList()
+        for at, each in enumerate(node):
+            items.add(_included(each, (*path, at), files, work), place_of(node, at))
+        return items
+    if not isinstance(node, dict) or (len(path) == 2 and path[0] == "Resources" and not _matters(node)):
+        return node
+    result, transform = LinedDict(node), members(node.get("Fn::Transform"))
+    location = members(transform.get("Parameters")).get("Location")
+    for key, each in node.items():
+        result[key] = _included(each, (*path, key), files, work)
+    if transform.get("Name") == "AWS::Include" and isinstance(location, str) and files.find(location):
+        content = files.data(location)  # as in AWS, it cannot include another
+        work.spend(path, 0, len(json.dumps(content)))
+        del result["Fn::Transform"]
+        if not isinstance(content, dict):
+            return content
+        for key, each in content.items():
+            result.put(key, each, place_of(content, key))
+    return result
+
+
+def _matters(resource: dict[str, Any]) -> bool:
+    return any(word in str(resource.get("Type", "Table")) for word in ("Table", "Scaling", "Function", "Mapping"))
