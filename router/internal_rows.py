@@ -1,0 +1,132 @@
+"""Access to the rows of an internal table that routers keep for themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final, Literal
+
+import orjson
+
+from trizone.cluster.features import Feature
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import unavailable, validation
+from trizone.dynamo.expressions.compile import compile_expressions
+from trizone.dynamo.item import item_size
+from trizone.dynamo.keys import prefix_end, row_key
+from trizone.dynamo.table import KeySchema, Table
+from trizone.dynamo.values import Item, dump, load
+from trizone.router.context import RequestContext
+from trizone.router.replies import failure
+
+PAGE_BYTES: Final = 1 << 20
+
+
+class InternalRows:
+    """The rows whose partition key `attribute` is `group`, in the order of their names. All methods raise ApiError."""
+
+    def __init__(
+        self, context: RequestContext, purpose: Literal["triggers", "stacks"], attribute: str, group: str
+    ) -> None:
+        self._context, self._purpose = context, purpose
+        self._keys = KeySchema(hash=(attribute,), range=("name",))
+        self._types: Any = {attribute: "S", "name": "S"}
+        self._group: Item = {attribute: {"S": group}}
+
+    async def create_table(self, feature: Feature) -> None:
+        """Have auto-admin make the table, unless it exists."""
+        catalog = self._context.catalog
+        if not catalog.topology.enabled(feature):
+            raise validation("This operation is available once all processes of the cluster have been upgraded")
+        if catalog.topology.internal_table(self._purpose) is None:
+            now = self._context.clock.wall()
+            await catalog.changes.create_table(
+                Table(0, "", 1, self._types, self._keys, now, billing="PAY_PER_REQUEST", internal=self._purpose)
+            )
+
+    async def has_table(self) -> bool:
+        """Asks auto-admin before it says no."""
+        catalog = self._context.catalog
+        if catalog.topology.internal_table(self._purpose) is None:
+            await catalog.refresh()
+        return catalog.topology.internal_table(self._purpose) is not None
+
+    async def get(self, name: str) -> Item | None:
+        """A consistent read."""
+        item = (await self._call(storage_pb2.Get(key=self._key(name), consistent=True))).item.item
+        return load(item) if item else None
+
+    async def put(
+        self,
+        name: str,
+        fields: Item,
+        condition: str = "",
+        values: Item | None = None,
+        names: dict[str, str] | None = None,
+    ) -> bool:
+        """False if the condition does not hold."""
+        item = {**self._group, "name": {"S": name}, **fields}
+        put = storage_pb2.Put(key=self._key(name), item=dump(dict(sorted(item.items()))), size=item_size(item))
+        return await self._write(put, condition, values, names)
+
+    async def delete(self, name: str, condition: str = "", values: Item | None = None) -> bool:
+        """False if the condition does not hold."""
+        return await self._write(storage_pb2.Delete(key=self._key(name)), condition, values, None)
+
+    async def delete_all(self, names: Iterable[str]) -> None:
+        """Delete these rows concurrently."""
+        calls = [self._to_call(storage_pb2.Delete(key=self._key(name))) for name in names]
+        for result in await self._context.executor.call_all(calls):
+            if isinstance(result, Exception):
+                raise result
+            if result.HasField("failure"):
+                raise failure(result)
+
+    async def last(self, limit: int, prefix: str, before: str = "") -> list[Item]:
+        """Up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
+        start, found = self._key(prefix), list[Item]()
+        end = self._key(before) if before else prefix_end(start)
+        while len(found) < limit:
+            # A call goes to the partition of its key, and a split may have cut the rows apart.
+            topology, table = self._context.executor.topology, self._table()
+            low = max([start, *(each.low for each in topology.partitions_of(table.id) if each.low < end)])
+            query = storage_pb2.Query(
+                start=low, end=end, reverse=True, limit=limit - len(found), max_bytes=PAGE_BYTES, consistent=True
+            )
+            reply = (await self._call(query, low)).query
+            found += orjson.loads(b"[%b]" % reply.items)
+            if (end := reply.last_key or low) == start:
+                break
+        return found
+
+    async def _write(
+        self,
+        write: storage_pb2.Put | storage_pb2.Delete,
+        condition: str,
+        values: Item | None,
+        names: dict[str, str] | None,
+    ) -> bool:
+        if condition:
+            compiled = compile_expressions(condition=condition, names=names, values=values)
+            write.condition.tree, write.condition.values = compiled.encoded_condition, orjson.dumps(compiled.values)
+        return not (await self._call(write, expected="ConditionalCheckFailedException")).HasField("failure")
+
+    async def _call(self, operation: Any, key: bytes = b"", expected: str | None = None) -> storage_pb2.Reply:
+        await self.has_table()
+        reply = await self._context.executor.call(self._to_call(operation, key))
+        if reply.HasField("failure") and reply.failure.type != expected:
+            raise failure(reply)
+        return reply
+
+    def _to_call(self, operation: Any, key: bytes = b"") -> Call:
+        is_write = isinstance(operation, storage_pb2.Put | storage_pb2.Delete)
+        operation_id = (int.from_bytes(self._context.random.bytes(8), "big") or 1) if is_write else 0
+        return Call(self._table(), key or operation.key, operation, operation_id)
+
+    def _table(self) -> Table:
+        if (table := self._context.catalog.topology.internal_table(self._purpose)) is None:
+            raise unavailable(f"The table of {self._purpose} is not known here yet")
+        return table
+
+    def _key(self, name: str) -> bytes:
+        return row_key(self._keys, self._types, {**self._group, "name": {"S": name}})
