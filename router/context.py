@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 import msgspec
 
@@ -14,6 +15,7 @@ from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 
 if TYPE_CHECKING:
     from trizone.cluster.requests.executor import Executor
+    from trizone.cluster.runtime.tasks import Tasks
     from trizone.router.catalog import RouterCatalog
 
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor
@@ -24,7 +26,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
 
     `account` is the access key or "", `invocation_id` the SDK's `amz-sdk-invocation-id` or "", `body_crc` the CRC-32 of
     the body (0 without an invocation id, for only operation ids need it), `host` the Host header. `invoke`
-    runs another operation for the same `caller`: see `Gateway.invoke`.
+    runs another operation for the same `caller`: see `Gateway.invoke`. `background` owns work that outlasts a request.
     """
 
     request_id: str = ""
@@ -45,7 +47,14 @@ class RequestContext(msgspec.Struct, kw_only=True):
     check_in_replica: Any = None
     caller: Any = None
     invoke: Any = None
+    background: Tasks | None = None
+    fixed_id: str = ""
+    """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
     _once: bytes = b""
+
+    def new_id(self) -> str:
+        """The UUID of a new table or mapping."""
+        return self.fixed_id or str(UUID(bytes=self.random.bytes(16), version=4))
 
     def operation_id(self, index: int = 0) -> int:
         """The id by which a partition deduplicates a retried write; never 0. `index` distinguishes batch members.

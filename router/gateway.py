@@ -151,10 +151,10 @@ class Gateway:
         except Exception:
             journey.fail_unexpectedly()
 
-    async def invoke(self, name: str, body: dict[str, Any], caller: Principal | None) -> bytes:
+    async def invoke(self, name: str, body: dict[str, Any], caller: Principal | None, fixed_id: str = "") -> bytes:
         """Validate, authorize and run an operation without HTTP, and return its JSON. Raises ApiError.
 
-        It has a deadline of its own, and no injected fault affects it.
+        It has a deadline of its own, and no injected fault affects it. `fixed_id`: see `RequestContext`.
         """
         assert caller is not None or self._guard is None
         operation = self._by_name[name]
@@ -168,6 +168,7 @@ class Gateway:
             body,
         )
         journey.context = self._context_of(received, operation, caller.access_key if caller else "", caller)
+        journey.context.fixed_id = fixed_id
         journey.result = asyncio.get_running_loop().create_future()
         self._run(journey.make_plan(), journey)
         return await journey.result

@@ -104,7 +104,7 @@ class Router:
         self.executor = IndexWaitingExecutor(transport, self.catalog, clock, settings)
         known_keys = tuple(known_keys)
         self._file_users = [key.user for key in known_keys]
-        self._tasks = Tasks()
+        self._tasks, self._background = Tasks(), Tasks()
         self.guard = self._make_guard(keyring, known_keys, clock)
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations)
         storage = storage or ConfiguredStorage(settings)
@@ -122,6 +122,7 @@ class Router:
             account_id=settings.account_id,
             settings=settings,
             storage=storage,
+            background=self._background,
         )
         self.triggers = RouterTriggers(settings, context, transport, self.faults.batches)
         commands = command_routes(
@@ -245,6 +246,7 @@ class Router:
         self._listeners = []
         await self.triggers.close()  # first, because that ends the long polls among the requests
         await self._http.close(FINISH_SECONDS)
+        await self._background.stop()
         await self.jobs.close()
         await self.reachability.close()
         await self._gateway.close()

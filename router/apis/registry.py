@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from trizone.router.apis.cloudformation.operations import CLOUDFORMATION
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.lambda_.operations import LAMBDA
 from trizone.router.apis.scaling.operations import SCALING
 from trizone.router.apis.streams import STREAMS
 
-APIS = (DYNAMODB, STREAMS, SCALING, LAMBDA)
+APIS = (DYNAMODB, STREAMS, SCALING, LAMBDA, CLOUDFORMATION)

@@ -43,6 +43,14 @@ def target_arn(region: str, account_id: str, resource: str, dimension: str) -> s
     return f"arn:aws:{SERVICE}:{region}:{account_id}:scalable-target/{derived_id(resource, dimension).hex}"
 
 
+def policy_arn(region: str, account_id: str, resource: str, dimension: str, name: str) -> str:
+    """The PolicyARN."""
+    return (
+        f"arn:aws:autoscaling:{region}:{account_id}:scalingPolicy:"
+        f"{derived_id(resource, dimension)}:resource/{NAMESPACE}/{resource}:policyName/{name}"
+    )
+
+
 def role_arn(account_id: str) -> str:
     """The service-linked role, which AWS shows whichever role a request named."""
     return f"arn:aws:iam::{account_id}:role/aws-service-role/{NAMESPACE}.{SERVICE}.amazonaws.com/{ROLE}"

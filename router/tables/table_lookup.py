@@ -56,6 +56,8 @@ async def look_up(name: str, context: RequestContext) -> Table | None:
     if table is None or table.loading:
         await context.catalog.refresh()
         table = context.catalog.topology.table_named(name)
+    if table is not None and context.fixed_id not in ("", table.table_id):
+        return None
     return replace(table, status="CREATING") if table is not None and table.loading else table
 
 

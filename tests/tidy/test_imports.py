@@ -36,7 +36,7 @@ MAY_IMPORT = {
 LAYERS = {
     "cluster": "wire system runtime catalog security objects archive net clients monitoring faults requests consumer",
     "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
-    "triggers apis admin faults",
+    "triggers stacks apis admin faults",
     "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
     "trizone": "local container client handlers launcher scenario cli console",

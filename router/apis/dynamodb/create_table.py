@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Sequence
 from typing import Any
 
@@ -73,7 +72,7 @@ def table_of(body: dict[str, Any], context: RequestContext) -> Table:
             range=tuple(element["AttributeName"] for element in schema[1:]),
         ),
         created=now,
-        table_id=str(uuid.UUID(bytes=context.random.bytes(16), version=4)),
+        table_id=context.new_id(),
         billing=billing,
         on_demand_since=now if billing == "PAY_PER_REQUEST" else 0.0,
         throughput=Throughput(throughput.get("ReadCapacityUnits", 0), throughput.get("WriteCapacityUnits", 0)),

@@ -6,7 +6,9 @@ from typing import Any
 
 import orjson
 
-from trizone.dynamo.errors import table_not_found, validation
+from trizone.cluster.catalog.conflict import Conflict
+from trizone.dynamo.errors import resource_in_use, table_not_found, validation
+from trizone.dynamo.table import Table
 from trizone.router.apis.dynamodb.describe_table import counts
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
@@ -41,8 +43,21 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 lambda: find_table(body["TableName"], context), lambda newest: leaving(newest, now), context
             )
         else:
-            dropped = await context.catalog.changes.delete_table(table.name)
+            dropped = await _drop(table, context)
         description = describe_deleted(dropped, context.region, context.account_id, now, items, size)
         return orjson.dumps({"TableDescription": description})
 
     return Work(run)
+
+
+async def _drop(table: Table, context: RequestContext) -> Table:
+    """With a fixed id, auto-admin must not delete another table that has taken the name meanwhile."""
+    version = 0
+    if context.fixed_id:
+        table = await find_table(table.name, context)
+        version = context.catalog.topology.tables[table.id].version
+    try:
+        return await context.catalog.changes.delete_table(table.name, version)
+    except Conflict:
+        await context.catalog.refresh()
+        raise resource_in_use(f"The table changed while it was being deleted: {table.name}") from None

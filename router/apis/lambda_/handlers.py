@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
-from uuid import UUID
 
 import orjson
 
@@ -52,7 +51,7 @@ def _is_under_policies(context: RequestContext) -> bool:
 
 
 async def _create(body: Body, context: RequestContext) -> Body:
-    mapping = options.new_mapping(body, str(UUID(bytes=context.random.bytes(16), version=4)), _arns(context))
+    mapping = options.new_mapping(body, context.new_id(), _arns(context))
     try:
         mapping = await mappings.create(mapping, context)
     except ApiError as error:

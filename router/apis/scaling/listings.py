@@ -96,10 +96,7 @@ async def describe_policies(body: Body, context: RequestContext) -> Body:
 
 def policy_arn(resource: str, dimension: str, name: str, context: RequestContext) -> str:
     """The PolicyARN."""
-    return (
-        f"arn:aws:autoscaling:{context.region}:{context.account_id}:scalingPolicy:"
-        f"{names.derived_id(resource, dimension)}:resource/{names.NAMESPACE}/{resource}:policyName/{name}"
-    )
+    return names.policy_arn(context.region, context.account_id, resource, dimension, name)
 
 
 async def describe_activities(body: Body, context: RequestContext) -> Body:

@@ -1,0 +1,1 @@
+"""CloudFormation's operations on stacks and change sets."""

@@ -1,0 +1,204 @@
+"""The operations that change stacks and change sets. All raise ApiError."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.apis.cloudformation import names
+from trizone.router.apis.cloudformation.descriptions import execution_status
+from trizone.router.apis.cloudformation.request import Body, PlannedInput, StackRequest
+from trizone.router.stacks.deployment import DeploymentOrder, StackDeployment
+from trizone.router.stacks.model import REVIEW, TABLE_TYPES, TOKENS_KEPT, ChangeSet, Stack, StackResource
+from trizone.router.stacks.operation import HasItemsError, StackOperation
+from trizone.router.stacks.planning import export_conflict, obsolete
+from trizone.router.stacks.table_provider import own_table
+
+_NOT_UPDATABLE: Final = ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "DELETE_COMPLETE")
+
+
+async def create_stack(request: StackRequest) -> Body:
+    """CreateStack."""
+    body = request.body
+    if "OnFailure" in body and body.get("DisableRollback"):
+        raise validation("You can specify either DisableRollback or OnFailure, but not both.")
+    if (stack := await request.find()) is not None:
+        if _is_repeated(request, stack):
+            return {"StackId": stack.id}
+        raise _exists(request)
+    stack, seed = _new_stack(request), request.context.new_id()
+    stack.is_protected = body.get("EnableTerminationProtection", False)
+    planned = await request.plan(stack, *await request.input(stack.input), seed)
+    await request.store.prepare_new()
+    if not await _deploy(request, stack, planned, seed, body.get("OnFailure", "")):
+        raise _exists(request)
+    return {"StackId": stack.id}
+
+
+async def update_stack(request: StackRequest) -> Body:
+    """UpdateStack."""
+    stack, seed = await request.stack(), request.context.new_id()
+    if not _is_repeated(request, stack):
+        _check_updatable(stack)
+        planned = await request.plan(stack, *await request.input(stack.input), seed)
+        if planned.plan.is_empty:
+            raise validation("No updates are to be performed.")
+        stack.change_set = ""
+        if not await _deploy(request, stack, planned, seed, ""):
+            raise _overtaken(stack)
+    return {"StackId": stack.id}
+
+
+async def delete_stack(request: StackRequest) -> Body:
+    """DeleteStack. As on AWS, a missing stack is no error."""
+    stack, retained = await request.find(), request.body.get("RetainResources", ())
+    if stack is None or stack.status in ("DELETE_IN_PROGRESS", "DELETE_COMPLETE") or _is_repeated(request, stack):
+        return {}
+    if stack.is_protected:
+        raise validation(f"Stack [{stack.name}] cannot be deleted while TerminationProtection is enabled")
+    if stack.is_busy:
+        raise validation(f"Stack [{stack.name}] cannot be deleted while in status {stack.status}")
+    if retained and stack.status != "DELETE_FAILED":
+        raise validation(
+            f"Invalid operation on stack [{stack.id}]. When you delete a stack, specify which resources to retain only "
+            "when the stack is in the DELETE_FAILED state."
+        )
+    if unknown := set(retained) - {each.logical_id for each, _ in obsolete(stack, {})}:
+        raise validation(f"The stack has no resource {min(unknown)} to retain.")
+    if any(each.export for each in stack.outputs) and (reason := export_conflict(stack, [], await request.others())):
+        raise validation(stack.input.hide(reason))
+    doomed = [each for each, retains in obsolete(stack, {}) if not retains and each.logical_id not in retained]
+    operation = await _operation(request, stack, doomed)
+    is_forced = request.body.get("DeletionMode") == "FORCE_DELETE_STACK"
+    stack.change_set = ""
+    if not await operation.begin("DELETE_IN_PROGRESS", lambda: operation.delete_stack(retained, is_forced=is_forced)):
+        raise _overtaken(stack)
+    return {}
+
+
+async def update_termination_protection(request: StackRequest) -> Body:
+    """UpdateTerminationProtection."""
+    stack = await request.stack()
+    if stack.is_busy or stack.status == "DELETE_COMPLETE":
+        raise _wrong_state(stack)
+    stack.is_protected = request.body["EnableTerminationProtection"]
+    if not await request.store.save(stack):
+        raise _overtaken(stack)
+    return {"StackId": stack.id}
+
+
+async def create_change_set(request: StackRequest) -> Body:
+    """CreateChangeSet. It is complete when the answer leaves."""
+    body, store, context = request.body, request.store, request.context
+    names.check_new(name := body["ChangeSetName"], "changeSetName")
+    stack = await request.find()
+    if stack is not None and (known := await store.change_set(stack, name)) is not None:
+        if known.token and known.token == request.token():
+            return {"Id": known.id, "StackId": stack.id}
+        if known.generation == stack.generation:
+            raise _exists(request, f"ChangeSet [{name}]")
+        await store.drop_change_sets(stack, [known])
+    if body.get("ChangeSetType") != "CREATE":
+        if stack is None:
+            raise validation(f"Stack [{request.name}] does not exist")
+        if body.get("OnStackFailure") == "DELETE":
+            raise validation("OnStackFailure can be DELETE only if the ChangeSetType is CREATE.")
+        _check_updatable(stack)
+    elif stack is not None and stack.status != REVIEW:
+        raise validation(
+            f"Stack [{stack.name}] already exists and cannot be created again with the changeSet [{name}]."
+        )
+    stack, seed = stack or _new_stack(request), context.new_id()
+    planned = await request.plan(stack, *await request.input(stack.input), seed)
+    await request.count_items(planned)
+    if not stack.revision:
+        await store.prepare_new()
+        stack.report(REVIEW, stack.created, "User Initiated")
+        if not await store.save(stack):
+            raise _exists(request)
+    arn, now = request.arn("changeSet", name, seed, stack.name), context.clock.wall()
+    added = ChangeSet(name, arn, now, stack.generation, seed, planned.wanted, planned.plan, token=request.token())
+    added.description, added.on_failure = body.get("Description", ""), body.get("OnStackFailure", "")
+    if not await store.add_change_set(stack, added):
+        raise _exists(request, f"ChangeSet [{name}]")
+    return {"Id": arn, "StackId": stack.id}
+
+
+async def execute_change_set(request: StackRequest) -> Body:
+    """ExecuteChangeSet. It plans again, with this caller and today's tables."""
+    stack, change_set = await request.change_set()
+    if _is_repeated(request, stack):
+        return {}
+    if (status := execution_status(stack, change_set)) != "AVAILABLE":
+        reason = f"ChangeSet [{change_set.id}] cannot be executed in its current execution status of [{status}]"
+        raise ApiError("InvalidChangeSetStatus", reason)
+    _, document = await request.document(change_set.input.template)
+    planned = await request.plan(stack, change_set.input, document, change_set.seed)
+    shown = {each.logical_id for each in change_set.plan.changes if each.deletes_table}
+    if unseen := {each.logical_id for each in planned.doomed} - shown:
+        raise ApiError("InvalidChangeSetStatus", f"The change set would now delete {min(unseen)}; create a new one.")
+    stack.change_set = change_set.id
+    if not await _deploy(request, stack, planned, change_set.seed, change_set.on_failure):
+        raise _overtaken(stack)
+    return {}
+
+
+async def delete_change_set(request: StackRequest) -> Body:
+    """DeleteChangeSet. A missing one is no error."""
+    try:
+        stack, change_set = await request.change_set()
+    except ApiError as error:
+        if error.type == "ChangeSetNotFound":
+            return {}
+        raise
+    await request.store.drop_change_sets(stack, [change_set])
+    return {}
+
+
+async def _deploy(request: StackRequest, stack: Stack, planned: PlannedInput, seed: str, on_failure: str) -> bool:
+    body = request.body
+    on_failure = on_failure or ("DO_NOTHING" if body.get("DisableRollback") else "ROLLBACK")
+    retains = not body.get("RetainExceptOnCreate")
+    order = DeploymentOrder(planned.wanted, planned.template, planned.plan, seed, on_failure, retains)
+    return await StackDeployment(await _operation(request, stack, planned.doomed), order).begin()
+
+
+async def _operation(request: StackRequest, stack: Stack, doomed: list[StackResource]) -> StackOperation:
+    """With KeepItems, tables are checked now, when a refusal changes nothing, and again before their deletion."""
+    keeps_items, calls = request.body.get("KeepItems", False), request.calls
+    for each in doomed if keeps_items else ():
+        if each.type in TABLE_TYPES and own_table(each, calls.site()) and await calls.has_items(each):
+            raise ApiError("TableHasItems", stack.input.hide(HasItemsError(each).message))
+    stack.token = request.body.get("ClientRequestToken", "")
+    if token := request.token():
+        stack.tokens = dict([*stack.tokens.items(), (token, request.context.operation)][-TOKENS_KEPT:])
+    return StackOperation(stack, request.store, calls, keeps_items=keeps_items)
+
+
+def _is_repeated(request: StackRequest, stack: Stack) -> bool:
+    operation = stack.tokens.get(token := request.token())
+    if operation not in (None, request.context.operation):
+        raise ApiError("TokenAlreadyExistsException", f"The token {token} was used for another operation.")
+    return operation is not None
+
+
+def _new_stack(request: StackRequest) -> Stack:
+    names.check_new(name := request.body["StackName"], "stackName")
+    return Stack(name, request.arn("stack", name, request.context.new_id()), request.context.clock.wall())
+
+
+def _check_updatable(stack: Stack) -> None:
+    if stack.status.endswith("_IN_PROGRESS") or stack.status in _NOT_UPDATABLE:
+        raise _wrong_state(stack)
+
+
+def _wrong_state(stack: Stack) -> ApiError:
+    return validation(f"Stack:{stack.id} is in {stack.status} state and can not be updated.")
+
+
+def _overtaken(stack: Stack) -> ApiError:
+    return validation(f"Another operation on the stack {stack.name} was first; try again when it has ended.")
+
+
+def _exists(request: StackRequest, subject: str = "") -> ApiError:
+    return ApiError("AlreadyExistsException", f"{subject or f'Stack [{request.name}]'} already exists")

@@ -1,0 +1,38 @@
+"""The function of each operation."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import orjson
+
+from trizone.router.apis.cloudformation import changes, descriptions
+from trizone.router.apis.cloudformation.request import Body, StackRequest
+from trizone.router.context import RequestContext
+
+_HANDLERS: Final = {
+    "CreateChangeSet": changes.create_change_set,
+    "CreateStack": changes.create_stack,
+    "DeleteChangeSet": changes.delete_change_set,
+    "DeleteStack": changes.delete_stack,
+    "DescribeChangeSet": descriptions.describe_change_set,
+    "DescribeStackEvents": descriptions.describe_stack_events,
+    "DescribeStackResource": descriptions.describe_stack_resource,
+    "DescribeStackResources": descriptions.describe_stack_resources,
+    "DescribeStacks": descriptions.describe_stacks,
+    "ExecuteChangeSet": changes.execute_change_set,
+    "GetTemplate": descriptions.get_template,
+    "GetTemplateSummary": descriptions.get_template_summary,
+    "ListChangeSets": descriptions.list_change_sets,
+    "ListExports": descriptions.list_exports,
+    "ListStackResources": descriptions.list_stack_resources,
+    "ListStacks": descriptions.list_stacks,
+    "UpdateStack": changes.update_stack,
+    "UpdateTerminationProtection": changes.update_termination_protection,
+    "ValidateTemplate": descriptions.get_template_summary,
+}
+
+
+async def handle(name: str, body: Body, context: RequestContext) -> bytes:
+    """The result as JSON. Raises ApiError."""
+    return orjson.dumps(await _HANDLERS[name](StackRequest(body, context)))

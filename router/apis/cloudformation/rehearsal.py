@@ -1,0 +1,42 @@
+"""Checks a stack's request with the operations' own rules and without effect, so that a plan shows what must fail."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from typing import Any, Final
+
+from trizone.dynamo.errors import validation
+from trizone.dynamo.table import Table
+from trizone.router.access.permissions import Arns
+from trizone.router.access.resource_policies import check_policy
+from trizone.router.api import operations_by_name
+from trizone.router.apis.dynamodb import DYNAMODB, create_table, update_table, update_time_to_live
+from trizone.router.apis.lambda_.operations import LAMBDA
+from trizone.router.apis.lambda_.options import new_mapping
+from trizone.router.apis.scaling.operations import SCALING
+from trizone.router.context import RequestContext
+from trizone.router.tables.continuous_backups import with_recovery
+
+_OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
+
+
+def rehearse(context: RequestContext, name: str, request: dict[str, Any], table: Table | None) -> Table | None:
+    """A `Rehearse`. Of some operations it checks only the shape."""
+    if name not in _OPERATIONS:
+        raise validation(f"Trizone has no {name} yet.")
+    _OPERATIONS[name].shape.validate(body := deepcopy(request))
+    match name:
+        case "CreateTable":
+            return create_table.table_of(body, context)
+        case "UpdateTable" if table is not None:
+            update_table.check_request(body)
+            return update_table.changed_table(table, body, context)
+        case "UpdateTimeToLive" if table is not None:
+            return update_time_to_live.changed_table(table, body["TimeToLiveSpecification"], context.clock.wall())
+        case "UpdateContinuousBackups" if table is not None:
+            return with_recovery(table, body["PointInTimeRecoverySpecification"])
+        case "PutResourcePolicy":
+            check_policy(body["Policy"])
+        case "lambda:CreateEventSourceMapping":
+            new_mapping(body, "", Arns(context.region, context.account_id))
+    return table

@@ -1,0 +1,165 @@
+"""One request: its stack, change set, template and plan. All methods raise ApiError."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeAlias
+
+import orjson
+from msgspec.structs import replace
+
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.apis.cloudformation import names
+from trizone.router.apis.cloudformation.protocol import decoded
+from trizone.router.apis.cloudformation.rehearsal import rehearse
+from trizone.router.context import RequestContext
+from trizone.router.stacks.calls import StackCalls, aside
+from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan, StackResource
+from trizone.router.stacks.planning import make_plan
+from trizone.router.stacks.store import StackStore, check_size
+from trizone.router.tables.tags import tags_of
+from trizone.templates.document import TemplateDocument
+from trizone.templates.parameters import declared_parameters
+from trizone.templates.stack import StackScope, StackTemplate, TemplateError, parse
+
+Body: TypeAlias = dict[str, Any]
+
+TEMPLATE_SHARE: Final = 0.4
+"""Of a stack's row. The rest is for its resources and events."""
+PARAMETER_LENGTH_MAX: Final = 4_096
+
+
+class PlannedInput(NamedTuple):
+    """A template with its plan, and the tables that the plan deletes."""
+
+    wanted: StackInput
+    template: StackTemplate
+    plan: StackPlan
+    doomed: list[StackResource]
+
+
+class StackRequest:
+    """`name` is the stack's, or ""."""
+
+    def __init__(self, body: Body, context: RequestContext) -> None:
+        self.body, self.context, self.name = body, context, names.stack_name(body)
+        self.store, self.calls = StackStore(context), StackCalls(context, partial(rehearse, context), self.name)
+
+    async def find(self) -> Stack | None:
+        """A deleted stack is found only by its ARN."""
+        given: str = self.body.get("StackName", "")
+        stack = await self.store.get(self.name) if names.is_name(self.name) else None
+        if not given.startswith("arn:") or (stack is not None and stack.id == given):
+            return stack
+        return next((each for each in await self.store.deleted() if each.id == given), None)
+
+    async def stack(self) -> Stack:
+        """The stack, which must exist. Clients rely on the error's text."""
+        if (stack := await self.find()) is None:
+            raise validation(f"Stack with id {self.body.get('StackName', self.name)} does not exist")
+        return stack
+
+    async def change_set(self) -> tuple[Stack, ChangeSet]:
+        """The change set, which must exist, and its stack."""
+        given = self.body["ChangeSetName"]
+        if "StackName" not in self.body and not given.startswith("arn:"):
+            raise validation("StackName must be specified if ChangeSetName is not specified as an ARN.")
+        stack, name = await (self.find() if given.startswith("arn:") else self.stack()), names.name_in(given)
+        found = await self.store.change_set(stack, name) if stack and names.is_name(name) else None
+        if stack is None or found is None or given not in (found.name, found.id):
+            raise ApiError("ChangeSetNotFound", f"ChangeSet [{given}] does not exist", status=404)
+        return stack, found
+
+    def arn(self, *parts: str) -> str:
+        """Of a stack or change set."""
+        return names.arn(self.context.region, self.context.account_id, *parts)
+
+    def token(self) -> str:
+        """The client's token, or else the id that an SDK's retries share."""
+        return str(
+            self.body.get("ClientRequestToken") or self.body.get("ClientToken") or self.context.invocation_id[:128]
+        )
+
+    async def document(self, stored: str = "") -> tuple[str, TemplateDocument]:
+        """The request's template or else the stored one, as text and parsed."""
+
+        def read() -> tuple[str, TemplateDocument]:
+            text = stored or decoded(self.body["TemplateBody"])
+            return text, parse(text)
+
+        try:
+            return await aside(read)
+        except TemplateError as error:
+            raise template_error(error, StackInput()) from None
+
+    async def input(self, previous: StackInput) -> tuple[StackInput, TemplateDocument]:
+        """What the request wants to deploy."""
+        body, reuses = self.body, self.body.get("UsePreviousTemplate", False)
+        if reuses == ("TemplateBody" in body) or (reuses and not previous.template):
+            raise validation("Give either TemplateBody or, for an existing stack, UsePreviousTemplate.")
+        text, document = await self.document(previous.template if reuses else "")
+        values, hidden = {}, set()
+        for each in body.get("Parameters", ()):
+            key = each["ParameterKey"]
+            if not each.get("UsePreviousValue"):
+                values[key] = each.get("ParameterValue", "")
+            elif each.get("ParameterValue"):
+                raise validation(
+                    f"Invalid input for parameter key {key}. Give a value or UsePreviousValue, but not both."
+                )
+            elif key in previous.parameters:
+                values[key] = previous.parameters[key]
+                hidden |= {key}.intersection(previous.hidden)
+            if len(values.get(key, "")) > PARAMETER_LENGTH_MAX:
+                raise validation(f"The value of the parameter {key} has more than {PARAMETER_LENGTH_MAX:,} characters.")
+        tags = tags_of(body["Tags"]) if "Tags" in body else previous.tags
+        return StackInput(text, values, sorted(hidden), tags, body.get("Capabilities", [])), document
+
+    async def plan(self, stack: Stack, wanted: StackInput, document: TemplateDocument, seed: str) -> PlannedInput:
+        """Resolve the template and plan it against the cluster as it is now."""
+        others = (
+            await self.others()
+            if stack.outputs or "Export" in wanted.template or "ImportValue" in wanted.template
+            else []
+        )
+        exports = {each.export: each.value for other in others for each in other.outputs if each.export}
+        await self.calls.confirm()
+        site, wanted = self.calls.site(wanted.tags), replace(wanted)
+
+        def work() -> PlannedInput:
+            declared = declared_parameters(document)
+            given, defaults = wanted.parameters, {name: each.default for name, each in declared.items()}
+            wanted.parameters = {name: value for name, value in defaults.items() if value is not None} | given
+            wanted.hidden = sorted({*wanted.hidden, *(name for name, each in declared.items() if each.no_echo)})
+            scope = StackScope(stack.name, site.region, site.account_id, stack.id)
+            template = StackTemplate(document, scope, given, exports.get)
+            if template.unused:
+                raise validation(f"Parameters: [{', '.join(template.unused)}] do not exist in the template")
+            wanted.description = template.description[:1_024]
+            check_size(replace(stack, input=wanted, events=[], resources={}), TEMPLATE_SHARE)
+            return PlannedInput(wanted, template, *make_plan(stack, wanted, template, seed, site, others))
+
+        try:
+            return await aside(work)
+        except TemplateError as error:
+            raise template_error(error, wanted) from None
+
+    async def others(self) -> list[Stack]:
+        """All stacks but the request's."""
+        return [each for each in await self.store.all() if each.name != self.name]
+
+    async def count_items(self, planned: PlannedInput) -> None:
+        """Note in the plan which tables have items. That stays unknown for a table which the caller may not scan."""
+        for change, table in zip(
+            (each for each in planned.plan.changes if each.deletes_table), planned.doomed, strict=True
+        ):
+            with suppress(ApiError):
+                change.has_items = await self.calls.has_items(table)
+
+
+def template_error(error: TemplateError, wanted: StackInput) -> ApiError:
+    """`ValidationError`, with the place in members of Trizone's own."""
+    place = {"LogicalResourceId": error.logical_id or None, "Path": orjson.dumps(error.path).decode()}
+    place["Reason"] = wanted.hide(error.reason)
+    return ApiError("ValidationException", wanted.hide(str(error)), reasons=[place])

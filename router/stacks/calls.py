@@ -1,0 +1,114 @@
+"""Makes a stack's requests with its caller's permissions, and waits out the failures that pass."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from copy import deepcopy
+from functools import cache
+from typing import Any, Final, TypeVar
+
+import orjson
+
+from trizone.dynamo.errors import ApiError, unavailable
+from trizone.router.context import RequestContext
+from trizone.router.stacks.model import StackResource
+from trizone.router.stacks.provider import Rehearse, Site, Step
+
+BUSY_S: Final = 600.0
+"""How long one step waits for a busy table, index or replica."""
+OUTAGE_S: Final = 20.0
+"""How long one step waits for a part of the cluster. It covers an election."""
+PAUSE_MIN_S: Final = 0.02
+PAUSE_MAX_S: Final = 1.0
+
+_BUSY_TYPES: Final = ("ResourceInUseException", "ThrottlingException", "ProvisionedThroughputExceededException")
+_GONE_TYPES: Final = ("ObjectNotFoundException", "PolicyNotFoundException", "ResourceNotFoundException")
+_BUSY_TEXTS: Final = ("Only 1 online index", "ContributorInsights Status must be")
+
+_T = TypeVar("_T")
+
+
+@cache
+def _thread() -> ThreadPoolExecutor:
+    return ThreadPoolExecutor(1, "stacks")
+
+
+async def aside(work: Callable[[], _T]) -> _T:
+    """Compute on one other thread, so that templates do not stall the router's clients."""
+    return await asyncio.get_running_loop().run_in_executor(_thread(), work)
+
+
+class StackCalls:
+    """All methods raise ApiError. One with a status of 500 or more means that the outcome is unknown."""
+
+    def __init__(self, context: RequestContext, rehearse: Rehearse, stack_name: str) -> None:
+        self.context, self._rehearse, self._stack_name = context, rehearse, stack_name
+
+    def site(self, tags: Mapping[str, str] | None = None) -> Site:
+        """The cluster as this router knows it now."""
+        context = self.context
+        has_kinesis = bool(context.settings and context.settings.kinesis_endpoint)
+        place = (context.region, context.account_id, context.catalog.regions)
+        return Site(context.catalog.topology, *place, has_kinesis, self._rehearse, self._stack_name, tags or {})
+
+    async def confirm(self) -> None:
+        """Get the newest catalog. In an old one, a table that exists could seem to be gone."""
+        if not await self.context.catalog.confirm():
+            raise unavailable("Auto-admin does not answer.")
+
+    async def run(self, step: Step, resource: StackResource, before: Callable[[], Awaitable[None]]) -> None:
+        """Make the step's requests. `before` precedes each."""
+
+        async def attempt() -> None:
+            for name, request in list(step(self.site())):
+                await before()
+                try:
+                    await self.invoke(name, request, resource.fixed_id)
+                except ApiError as error:
+                    if not (error.type in _GONE_TYPES and ("Delete" in name or "Deregister" in name)):
+                        raise
+
+        await self.patiently(attempt)
+
+    async def patiently(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+        """Repeat the attempt with the newest catalog while its failure may pass."""
+        clock, pause_s = self.context.clock, PAUSE_MIN_S
+        began = answered = clock.boottime()
+        while True:
+            try:
+                if pause_s > PAUSE_MIN_S:
+                    await self.confirm()
+                return await attempt()
+            except ApiError as error:
+                now, is_outage = clock.boottime(), error.status >= 500
+                is_busy = error.type in _BUSY_TYPES or any(text in error.message for text in _BUSY_TEXTS)
+                if not ((is_outage and now < answered + OUTAGE_S) or (is_busy and now < began + BUSY_S)):
+                    raise
+                answered = answered if is_outage else now
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+    async def invoke(self, name: str, request: dict[str, Any], fixed_id: str = "") -> Any:
+        """One operation's result."""
+        return orjson.loads(await self.context.invoke(name, deepcopy(request), self.context.caller, fixed_id) or b"{}")
+
+    async def has_items(self, table: StackResource) -> bool:
+        """By a consistent Scan, since ItemCount lags."""
+        request: dict[str, Any] = {
+            "TableName": table.physical_id,
+            "Select": "COUNT",
+            "Limit": 1,
+            "ConsistentRead": True,
+        }
+        while True:
+            try:
+                page = await self.invoke("Scan", request)
+            except ApiError as error:
+                if error.type == "ResourceNotFoundException":
+                    return False
+                raise
+            if page["Count"] or "LastEvaluatedKey" not in page:
+                return bool(page["Count"])
+            request["ExclusiveStartKey"] = page["LastEvaluatedKey"]

@@ -1,0 +1,199 @@
+"""Creates or updates a stack's resources, and rolls back after a failure."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from trizone.router.scaling.names import derived_id
+from trizone.router.stacks.calls import aside
+from trizone.router.stacks.model import REVIEW, TABLE_TYPES, StackInput, StackPlan, StackResource
+from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
+from trizone.router.stacks.planning import PROVIDERS, Decision, decide, is_same, outputs_of, redefined, values_of
+from trizone.router.stacks.table_requests import STAGES
+from trizone.templates.kinds import MAPPING
+from trizone.templates.stack import StackTemplate
+
+
+class DeploymentOrder(NamedTuple):
+    """What to deploy. `on_failure` is ROLLBACK, DO_NOTHING or DELETE."""
+
+    wanted: StackInput
+    template: StackTemplate
+    plan: StackPlan
+    seed: str
+    on_failure: str
+    retains_on_create: bool
+
+
+class StackDeployment:
+    """Nothing that existed before is deleted until everything else has succeeded, so a rollback loses no items."""
+
+    def __init__(self, operation: StackOperation, order: DeploymentOrder) -> None:
+        self._operation, self._order, self._stack, self._calls = operation, order, operation.stack, operation.calls
+        self._verb = "CREATE" if self._stack.status == REVIEW else "UPDATE"
+        self._input_before, self._imports_before = self._stack.input, self._stack.imports
+        self._streams_before = self._streams()
+        self._journal: list[Decision] = []
+        self._stage = 0
+
+    async def begin(self) -> bool:
+        """As `StackOperation.begin`."""
+        self._stack.input, self._stack.disable_rollback = self._order.wanted, self._order.on_failure == "DO_NOTHING"
+        self._stack.imports = sorted({*self._stack.imports, *self._order.template.imports})
+        return await self._operation.begin(f"{self._verb}_IN_PROGRESS", self._run)
+
+    async def _run(self) -> None:
+        stack, report, template = self._stack, self._operation.report, self._order.template
+        try:
+            await self._apply()
+        except StepFailedError as error:
+            await self._fail(summary("update" if error.resource.status[0] == "U" else "create", [error.resource]))
+            return
+        kept = {name: stack.resources[name] for name in template.resources}
+        stack.outputs = await aside(partial(outputs_of, template, values_of(kept, self._calls.site())))
+        stack.resources = {name: each for name, each in stack.resources.items() if name not in kept} | kept
+        stack.skipped, stack.imports = self._order.plan.skipped, template.imports
+        if self._verb == "UPDATE":
+            report("UPDATE_COMPLETE_CLEANUP_IN_PROGRESS")
+        report(f"{self._verb}_COMPLETE", await self._operation.clean_up(kept))
+
+    async def _apply(self) -> None:
+        operation = self._operation
+        for change in (each for each in self._order.plan.changes if each.error):
+            refused = StackResource(change.logical_id, change.type, change.physical_id, "", {})
+            operation.report("CREATE_FAILED" if change.action == "Add" else "UPDATE_FAILED", change.error, refused)
+            raise StepFailedError(refused)
+        for logical_id in self._order.template.resources:
+            await self._enter(logical_id)
+        for self._stage in range(1, len(STAGES)):
+            for each in self._journal:
+                await self._run_stage(each.resource, self._stage)
+        for each in self._journal:
+            self._settle(each.resource)
+
+    async def _enter(self, logical_id: str) -> None:
+        """Decide with the real values of the resources before it, record the decision, and run the first stage."""
+        stack, operation, order = self._stack, self._operation, self._order
+        current, site, decided = stack.resources.get(logical_id), self._calls.site(stack.input.tags), []
+
+        async def think() -> None:
+            deployed = values_of(stack.resources, site)
+            decided.append(await aside(partial(decide, stack, order.template, logical_id, deployed, order.seed, site)))
+
+        subject = current or StackResource(logical_id, order.template.resources[logical_id].type, "", "", {})
+        await operation.attempt(replace(subject), "UPDATE" if current else "CREATE", think())
+        resource, old, is_new = decided[0]
+        if resource == current and resource.is_settled:
+            return
+        stack.replaced = [each for each in stack.replaced if not is_same(each, resource)]
+        if old is not None and not is_same(old, resource):
+            stack.replaced.append(displaced := replace(old, replace_policy=resource.replace_policy))
+        elif old is None and current is not None and current.type in TABLE_TYPES and not current.is_created:
+            stack.replaced.append(current)  # its creation may still be on its way
+        stack.resources[logical_id] = resource
+        self._journal.append(decided[0])
+        operation.report("UPDATE_IN_PROGRESS" if old else "CREATE_IN_PROGRESS", "", resource)
+        if old is not None and is_new and PROVIDERS[old.type].collides(old.definition, resource.definition):
+            await operation.remove(displaced)
+        await self._run_stage(resource, 0)
+
+    async def _run_stage(self, resource: StackResource, stage: int) -> None:
+        steps = self._operation.run_steps(resource, PROVIDERS[resource.type].steps(resource, stage))
+        await self._operation.attempt(resource, resource.status.partition("_")[0], steps)
+
+    def _settle(self, resource: StackResource) -> None:
+        resource.is_created, resource.earlier = True, []
+        self._operation.report(resource.status.replace("IN_PROGRESS", "COMPLETE"), "", resource)
+
+    # --- rollback ---
+
+    async def _fail(self, reason: str) -> None:
+        stack, report = self._stack, self._operation.report
+        if self._order.on_failure == "DO_NOTHING":
+            stack.interrupt(self._calls.context.clock.wall(), reason)
+            return
+        phase = "ROLLBACK" if self._verb == "CREATE" else "UPDATE_ROLLBACK"
+        report(f"{phase}_IN_PROGRESS", reason)
+        failures = await self._roll_back()
+        if self._verb == "UPDATE":
+            stack.input = self._input_before
+        stack.imports = self._imports_before
+        if self._order.on_failure == "DELETE" and not failures:
+            report("DELETE_IN_PROGRESS", reason)
+            await self._operation.delete_stack()
+        elif failures:
+            report(f"{phase}_FAILED", f"{reason} {summary('roll back', failures)}")
+        else:
+            report(f"{phase}_COMPLETE", reason)
+
+    async def _roll_back(self) -> list[StackResource]:
+        """The resources for which it failed."""
+        made = [each for each in reversed(self._journal) if each.is_new]
+        actions = [partial(self._unmake, each) for each in made if each.resource.type not in TABLE_TYPES]
+        actions += [partial(self._restore, each) for each in self._journal if each.old or not each.is_new]
+        actions += [
+            self._follow_streams,
+            *(partial(self._unmake, each) for each in made if each.resource.type in TABLE_TYPES),
+        ]
+        failures = []
+        for resource, old, _ in self._journal:
+            if old is not None and not is_same(old, resource):
+                others = [each for each in self._stack.replaced if not is_same(each, old)]
+                self._stack.replaced, self._stack.resources[old.logical_id] = [*others, resource], old
+        for action in actions:
+            try:
+                await action()
+            except StepFailedError as error:
+                failures.append(error.resource)
+        return failures
+
+    async def _unmake(self, undo: Decision) -> None:
+        resource, site = undo.resource, self._calls.site()
+        retains = undo.old is None and resource.deletion_policy == "Retain" and self._order.retains_on_create
+        retains = retains and PROVIDERS[resource.type].exists(resource, site)
+        await self._operation.remove(resource, retains=retains, is_own_work=True)
+
+    async def _restore(self, undo: Decision) -> None:
+        resource, old, _ = undo
+        if old is None or not old.is_created:  # an interrupted operation began it, and there is no state to return to
+            self._operation.report("UPDATE_FAILED", "Resource update cancelled", resource)
+            return
+        if is_same(old, resource):
+            wanted = (old.earlier or [old.definition])[0]
+            policies = {"deletion_policy": old.deletion_policy, "replace_policy": old.replace_policy}
+            old = replace(redefined(resource, wanted), **policies)
+        elif PROVIDERS[old.type].exists(old, self._calls.site()) or old.type in TABLE_TYPES:
+            self._operation.report("UPDATE_COMPLETE", "", old)
+            return
+        await self._converge(old)
+
+    async def _converge(self, resource: StackResource) -> None:
+        """The last stage enables time to live, so it is undone only if it was reached."""
+        self._stack.resources[resource.logical_id] = resource
+        self._operation.report("UPDATE_IN_PROGRESS", "", resource)
+        for stage in range(max(self._stage + 1, len(STAGES) - 1)):
+            await self._run_stage(resource, stage)
+        self._settle(resource)
+
+    async def _follow_streams(self) -> None:
+        """A stream that the rollback has enabled again has a new ARN, which mappings and outputs need."""
+        stack, now = self._stack, self._streams()
+        moved = {arn: now[name] for name, arn in self._streams_before.items() if now.get(name, arn) != arn}
+        stack.outputs = [replace(each, value=moved.get(each.value, each.value)) for each in stack.outputs]
+        for old in list(stack.resources.values()):
+            if old.type == MAPPING and (arn := moved.get(old.definition["EventSourceArn"])):
+                uuid, wanted = str(derived_id(self._order.seed, old.fixed_id)), old.definition | {"EventSourceArn": arn}
+                stack.replaced.append(old)
+                await self._converge(replace(old, physical_id=uuid, fixed_id=uuid, definition=wanted, is_created=False))
+                await self._operation.remove(old)
+
+    def _streams(self) -> dict[str, str]:
+        site = self._calls.site()
+        arns = {
+            name: PROVIDERS[each.type].attribute(each, "StreamArn", site)
+            for name, each in self._stack.resources.items()
+        }
+        return {name: arn for name, arn in arns.items() if arn}

@@ -1,0 +1,199 @@
+"""What is stored of a stack and its change sets. Times are seconds since the epoch. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Any, Final, Literal, TypeAlias
+
+import msgspec
+
+from trizone.templates.kinds import GLOBAL_TABLE, TABLE
+
+Definition: TypeAlias = dict[str, Any]
+"""A resource's properties in its provider's canonical form."""
+
+TABLE_TYPES: Final = (TABLE, GLOBAL_TABLE)
+STACK_TYPE: Final = "AWS::CloudFormation::Stack"
+MASK: Final = "****"
+REVIEW: Final = "REVIEW_IN_PROGRESS"
+
+EVENTS_KEPT: Final = 1_000
+TOKENS_KEPT: Final = 20
+REASON_LENGTH_MAX: Final = 2_000
+LEASE_S: Final = 10.0
+"""An operation whose router has saved nothing for this long counts as interrupted."""
+INTERRUPTED: Final = "The operation was interrupted; run it again."
+
+
+class StackResource(msgspec.Struct, omit_defaults=True):
+    """A resource that a stack has made, or was about to make. `fixed_id` proves that it is the stack's own.
+
+    `earlier` has the definitions that may still be in effect in part, the last complete one first.
+    """
+
+    logical_id: str
+    type: str
+    physical_id: str
+    fixed_id: str
+    definition: Definition
+    earlier: list[Definition] = []
+    is_created: bool = False
+    deletion_policy: str = "Delete"
+    replace_policy: str = "Delete"
+    status: str = ""
+    reason: str = ""
+    updated: float = 0.0
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether its definition is completely in effect."""
+        return self.is_created and not self.earlier
+
+    def touches(self, part: Callable[[Definition], object]) -> bool:
+        """Whether this part must be applied. As on AWS, one that the template does not change is left as it is."""
+        return not self.is_created or any(part(each) != part(self.definition) for each in self.earlier)
+
+
+class StackInput(msgspec.Struct, omit_defaults=True):
+    """What a caller deploys. `parameters` include defaults, and `hidden` names those with NoEcho."""
+
+    template: str = ""
+    parameters: dict[str, str] = {}
+    hidden: list[str] = []
+    tags: dict[str, str] = {}
+    capabilities: list[str] = []
+    description: str = ""
+
+    def hide(self, text: str) -> str:
+        """The text without the values of NoEcho parameters. Very short ones count only as whole words."""
+        values = {self.parameters.get(name, "") for name in self.hidden}
+        for value in sorted(values | {part.strip() for each in values for part in each.split(",")}, key=len)[::-1]:
+            if len(value) > 3:
+                text = text.replace(value, MASK)
+            elif value:
+                text = re.sub(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", MASK, text)
+        return text
+
+
+class StackOutput(msgspec.Struct, omit_defaults=True):
+    """An output with its value."""
+
+    key: str
+    value: str
+    description: str = ""
+    export: str = ""
+
+
+class StackEvent(msgspec.Struct, array_like=True):
+    """A change of a stack's or resource's status."""
+
+    number: int
+    time: float
+    logical_id: str
+    physical_id: str
+    type: str
+    status: str
+    reason: str
+    token: str
+
+
+class Stack(msgspec.Struct, omit_defaults=True):
+    """A stack. `revision` changes with each save, and `generation` with each operation.
+
+    `resources` are in the order of their dependencies. `replaced` ones await their deletion. `tokens` has the
+    operation of each recent client token, and `token` is the latest operation's.
+    """
+
+    name: str
+    id: str
+    created: float
+    status: str = REVIEW
+    reason: str = ""
+    revision: str = ""
+    saved: float = 0.0
+    generation: int = 0
+    updated: float = 0.0
+    input: StackInput = msgspec.field(default_factory=StackInput)
+    resources: dict[str, StackResource] = {}
+    replaced: list[StackResource] = []
+    skipped: dict[str, str] = {}
+    outputs: list[StackOutput] = []
+    imports: list[str] = []
+    events: list[StackEvent] = []
+    tokens: dict[str, str] = {}
+    token: str = ""
+    change_set: str = ""
+    is_protected: bool = False
+    disable_rollback: bool = False
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether an operation is under way."""
+        return self.status.endswith("_IN_PROGRESS") and self.status != REVIEW
+
+    def report(self, status: str, now: float, reason: str = "", resource: StackResource | None = None) -> None:
+        """Set the status of a resource or the stack, and add the event."""
+        subject = resource or self
+        subject.status, subject.reason = status, self.input.hide(reason)[:REASON_LENGTH_MAX]
+        names = (self.name, self.id, STACK_TYPE)
+        if resource is not None:
+            names, resource.updated = (resource.logical_id, self.input.hide(resource.physical_id), resource.type), now
+        number = self.events[-1].number + 1 if self.events else 1
+        self.events.append(StackEvent(number, now, *names, status, subject.reason, self.token))
+        del self.events[:-EVENTS_KEPT]
+
+    def interrupt(self, now: float, reason: str = INTERRUPTED) -> None:
+        """End the operation with a status from which it can be run again."""
+        for resource in self.resources.values():
+            if resource.status.endswith("_IN_PROGRESS"):
+                self.report(resource.status.replace("IN_PROGRESS", "FAILED"), now, reason, resource)
+        self.report(f"{self.status.partition('_')[0].replace('ROLLBACK', 'CREATE')}_FAILED", now, reason)
+
+
+class ResourceChange(msgspec.Struct, omit_defaults=True):
+    """A line of a plan. `error` says why it must fail. `has_items` is None unless it is known for a deleted table."""
+
+    action: Literal["Add", "Modify", "Remove"]
+    logical_id: str
+    type: str
+    physical_id: str = ""
+    replaces: bool = False
+    properties: list[str] = []
+    retains: bool = False
+    deletes_table: bool = False
+    has_items: bool | None = None
+    error: str = ""
+    path: tuple[str | int, ...] = ()
+
+
+class StackPlan(msgspec.Struct, omit_defaults=True):
+    """What a deployment would do. `skipped` has the types of the resources that Trizone lacks, by logical id."""
+
+    changes: list[ResourceChange] = []
+    skipped: dict[str, str] = {}
+    warnings: list[str] = []
+    is_empty: bool = False
+
+
+class ChangeSet(msgspec.Struct, omit_defaults=True):
+    """A plan for one `generation` of a stack. `seed` makes the names of new tables."""
+
+    name: str
+    id: str
+    created: float
+    generation: int
+    seed: str
+    input: StackInput
+    plan: StackPlan
+    description: str = ""
+    token: str = ""
+    on_failure: str = ""
+
+
+class PropertyError(Exception):
+    """Why a resource cannot be made or changed. `path` leads from its Properties to the cause."""
+
+    def __init__(self, message: str, *path: str | int) -> None:
+        super().__init__(message)
+        self.message, self.path = message, path

@@ -1,0 +1,213 @@
+"""One operation on a stack: its lease, its recorded steps, and the deletion of resources.
+
+Nobody resumes an interrupted operation, because only its caller has the permissions. It counts as failed once its lease
+has lapsed, and the next operation plans from what was recorded.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from trizone.cluster.runtime.tasks import start, stop
+from trizone.dynamo.errors import ApiError
+from trizone.router.stacks.calls import StackCalls
+from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource
+from trizone.router.stacks.planning import PROVIDERS, is_same, obsolete
+from trizone.router.stacks.provider import Step
+from trizone.router.stacks.store import StackStore
+from trizone.router.stacks.table_provider import PROTECTED, own_table, unprotect
+from trizone.templates.stack import TemplateError
+
+RENEW_S: Final = LEASE_S / 5
+LAST_WORD_S: Final = 1.0
+"""How long a router that stops tries to record the interruption."""
+STACK_HOLD_S: Final = 15.0
+"""How long a request waits for its operation. An answer "in progress" makes AWS's waiters sleep for 30 seconds."""
+
+_log = logging.getLogger(__name__)
+
+
+class StepFailedError(Exception):
+    """A resource's failure that a retry would not cure. It has been reported."""
+
+    def __init__(self, resource: StackResource) -> None:
+        super().__init__(resource.reason)
+        self.resource = resource
+
+
+class HasItemsError(PropertyError):
+    """The caller has asked to keep items."""
+
+    def __init__(self, table: StackResource) -> None:
+        super().__init__(f"The table {table.physical_id} ({table.logical_id}) has items, so it is not deleted.")
+
+
+class _TakenOverError(Exception):
+    """Another router has ended this operation."""
+
+
+class StackOperation:
+    """With `keeps_items` it deletes no table that has items."""
+
+    def __init__(self, stack: Stack, store: StackStore, calls: StackCalls, *, keeps_items: bool) -> None:
+        self.stack, self.calls, self._store, self._keeps_items = stack, calls, store, keeps_items
+        self._clock, self._saving = calls.context.clock, asyncio.Lock()
+
+    async def begin(self, status: str, work: Callable[[], Awaitable[None]]) -> bool:
+        """Take the stack, start the work, and wait briefly for its end. False if somebody else was first."""
+        stack, background = self.stack, self.calls.context.background
+        assert background is not None
+        stack.generation += 1
+        stack.updated = self._clock.wall()
+        self.report(status, "User Initiated")
+        if not await self._store.save(stack):
+            return False
+        await asyncio.wait([background.essential(self._run(work))], timeout=STACK_HOLD_S)
+        return True
+
+    def report(self, status: str, reason: str = "", resource: StackResource | None = None) -> None:
+        """Add an event, which the next save stores."""
+        self.stack.report(status, self._clock.wall(), reason, resource)
+
+    async def save(self) -> None:
+        """Store the stack, which also proves that the operation is still this router's."""
+        async with self._saving:
+            if not await self.calls.patiently(partial(self._store.save, self.stack)):
+                raise _TakenOverError
+
+    async def attempt(self, resource: StackResource, verb: str, work: Awaitable[object]) -> None:
+        """Raises StepFailedError, or ApiError if the outcome is unknown."""
+        try:
+            await work
+        except (ApiError, PropertyError, TemplateError) as error:
+            if isinstance(error, ApiError) and error.status >= 500:
+                raise
+            self.report(f"{verb}_FAILED", str(error) if isinstance(error, TemplateError) else error.message, resource)
+            raise StepFailedError(resource) from error
+
+    async def run_steps(self, resource: StackResource, steps: Iterable[Step]) -> None:
+        """Everything is recorded before each request."""
+        for step in steps:
+            await self.calls.run(step, resource, self.save)
+
+    async def check_deletable(self, resource: StackResource, *, is_own_work: bool = False) -> None:
+        """Raises PropertyError. A table that `is_own_work` of this operation is not held by its protection."""
+        if resource.type in TABLE_TYPES and (table := own_table(resource, self.calls.site())) is not None:
+            if table.deletion_protection and not is_own_work:
+                raise PropertyError(PROTECTED)
+            if self._keeps_items and await self.calls.patiently(partial(self.calls.has_items, resource)):
+                raise HasItemsError(resource)
+
+    async def remove(self, resource: StackResource, *, retains: bool = False, is_own_work: bool = False) -> None:
+        """Delete or retain a resource, and forget it. Raises as `attempt` does."""
+
+        async def delete() -> None:
+            await self.calls.patiently(self.calls.confirm)
+            await self.check_deletable(resource, is_own_work=is_own_work)
+            steps = list(PROVIDERS[resource.type].deletion(resource))
+            if is_own_work and resource.type in TABLE_TYPES:
+                steps.insert(0, partial(unprotect, resource))
+            await self.run_steps(resource, steps[:-1])
+            await self.check_deletable(resource)  # replicas may have taken long
+            await self.run_steps(resource, steps[-1:])
+
+        if retains:
+            self.report("DELETE_SKIPPED", "", resource)
+        else:
+            self.report("DELETE_IN_PROGRESS", "", resource)
+            await self.attempt(resource, "DELETE", delete())
+            self.report("DELETE_COMPLETE", "", resource)
+        self.forget(resource)
+
+    def forget(self, resource: StackResource) -> None:
+        """Drop its record."""
+        self.stack.replaced = [each for each in self.stack.replaced if each is not resource]
+        if self.stack.resources.get(resource.logical_id) is resource:
+            del self.stack.resources[resource.logical_id]
+
+    async def clean_up(self, kept: dict[str, StackResource]) -> str:
+        """Delete what an update has replaced or removed. As on AWS, a failure leaves the resource outside the stack."""
+        left = []
+        for resource, retains in obsolete(self.stack, kept):
+            if any(is_same(resource, each) for each in kept.values()):
+                self.forget(resource)
+                continue
+            try:
+                await self.remove(resource, retains=retains)
+            except StepFailedError as error:
+                left.append(f"{resource.logical_id}: {error}")
+                if not isinstance(error.__cause__, HasItemsError):
+                    self.forget(resource)
+        return " ".join(("Update successful. One or more resources could not be deleted.", *left)) if left else ""
+
+    async def delete_stack(self, retained: Collection[str] = (), *, is_forced: bool = False) -> None:
+        """Delete nothing unless every table may go. `is_forced` retains the resources that cannot."""
+        doomed = [(each, retains or each.logical_id in retained) for each, retains in obsolete(self.stack, {})]
+        failed = []
+        await self.calls.patiently(self.calls.confirm)
+        for resource in () if is_forced else (each for each, retains in doomed if not retains):
+            try:
+                await self.attempt(resource, "DELETE", self.check_deletable(resource))
+            except StepFailedError:
+                failed.append(resource)
+        for resource, retains in () if failed else doomed:
+            try:
+                await self.remove(resource, retains=retains)
+            except StepFailedError:
+                if not is_forced:
+                    failed.append(resource)
+                    break
+                await self.remove(resource, retains=True)
+        if failed:
+            self.report("DELETE_FAILED", summary("delete", failed))
+            return
+        self.stack.outputs, self.stack.imports = [], []
+        await self.save()
+        self.report("DELETE_COMPLETE")
+
+    async def _run(self, work: Callable[[], Awaitable[None]]) -> None:
+        renewing = start(self._renew)
+        try:
+            await work()
+            await stop(renewing)
+            if self.stack.status == "DELETE_COMPLETE":
+                await self.calls.patiently(partial(self._store.retire, self.stack))
+            else:
+                await self.save()
+        except _TakenOverError:
+            _log.warning("an operation on the stack %s was taken for interrupted, and stops", self.stack.name)
+        except asyncio.CancelledError:
+            await self._give_up(INTERRUPTED)
+            raise
+        except ApiError as error:
+            await self._give_up(f"{INTERRUPTED} {error.message}")
+        except Exception:
+            _log.exception("an operation on the stack %s failed", self.stack.name)
+            await self._give_up(f"{INTERRUPTED} The router's log has an unexpected error.")
+        finally:
+            renewing.cancel()
+
+    async def _renew(self) -> None:
+        while True:
+            await asyncio.sleep(RENEW_S)
+            with suppress(ApiError):
+                await self.save()
+
+    async def _give_up(self, reason: str) -> None:
+        """If this cannot be stored either, the lease lapses."""
+        if self.stack.is_busy:
+            self.stack.interrupt(self._clock.wall(), reason)
+            with suppress(ApiError, TimeoutError):
+                async with asyncio.timeout(LAST_WORD_S):
+                    await self._store.save(self.stack)
+
+
+def summary(verb: str, failed: list[StackResource]) -> str:
+    """A stack's reason: AWS's sentence, and the first resource's reason."""
+    names = ", ".join(each.logical_id for each in failed)
+    return f"The following resource(s) failed to {verb}: [{names}]. {failed[0].reason}"

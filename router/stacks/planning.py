@@ -1,0 +1,227 @@
+"""What a template changes in a stack, by AWS's rules. Pure.
+
+A plan and its execution decide alike. The plan only has predictions where the execution has the new resources' values.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from trizone.dynamo.errors import ApiError
+from trizone.router.scaling.names import derived_id
+from trizone.router.stacks.mapping_provider import MappingProvider
+from trizone.router.stacks.model import (
+    TABLE_TYPES,
+    Definition,
+    PropertyError,
+    ResourceChange,
+    Stack,
+    StackInput,
+    StackOutput,
+    StackPlan,
+    StackResource,
+)
+from trizone.router.stacks.provider import Provider, Site
+from trizone.router.stacks.scaling_provider import PolicyProvider, TargetProvider
+from trizone.router.stacks.table_provider import ReplicaProvider, TableProvider, own_table
+from trizone.templates import kinds
+from trizone.templates.stack import Deployed, StackTemplate, TemplateError
+
+PROVIDERS: Final[dict[str, Provider]] = {
+    **{kind: TableProvider(kind) for kind in TABLE_TYPES},
+    kinds.REPLICA: ReplicaProvider(),
+    kinds.TARGET: TargetProvider(),
+    kinds.POLICY: PolicyProvider(),
+    kinds.MAPPING: MappingProvider(),
+}
+SETTLED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE")
+_SHOWN_AS: Final = {"Scaling": "AutoScalingSettings"}
+
+
+class Decision(NamedTuple):
+    """The `resource` as it is to be recorded. `old` is what it was, and None if it is new or was missing."""
+
+    resource: StackResource
+    old: StackResource | None
+    is_new: bool
+
+
+def decide(
+    stack: Stack, template: StackTemplate, logical_id: str, deployed: Deployed, seed: str, site: Site
+) -> Decision:
+    """What becomes of one resource of the template. Raises PropertyError and TemplateError."""
+    declared, current = template.resources[logical_id], stack.resources.get(logical_id)
+    provider = PROVIDERS[declared.type]
+    if current is not None and current.type != declared.type:
+        raise _new_type(logical_id)
+    definition = provider.define(template.properties(logical_id, deployed), site)
+    policies = {"deletion_policy": declared.deletion_policy, "replace_policy": declared.update_replace_policy}
+    old = current if current is not None and provider.exists(current, site) else None
+    # An interrupted replacement may be taken back: the old resource is still there, with its items.
+    for kept in (
+        each for each in reversed(stack.replaced) if (each.logical_id, each.type) == (logical_id, declared.type)
+    ):
+        if kept.definition == definition and provider.exists(kept, site) and not (old and old.definition == definition):
+            return Decision(replace(kept, **policies), old, is_new=False)
+    if old is not None and not provider.replaces(old, definition):
+        return Decision(replace(redefined(old, definition), **policies), old, is_new=False)
+    ids = provider.identify(logical_id, definition, str(derived_id(seed, logical_id)), site)
+    return Decision(replace(StackResource(logical_id, declared.type, *ids, definition), **policies), old, is_new=True)
+
+
+def redefined(resource: StackResource, definition: Definition) -> StackResource:
+    """The record of a resource that is about to get this definition."""
+    earlier = resource.earlier
+    if definition != resource.definition and resource.definition not in earlier:
+        earlier = [*earlier, resource.definition]
+    return replace(resource, definition=definition, earlier=earlier)
+
+
+def is_same(one: StackResource, other: StackResource) -> bool:
+    """Whether two records mean one physical resource."""
+    return (one.type, one.physical_id, one.fixed_id) == (other.type, other.physical_id, other.fixed_id)
+
+
+def values_of(resources: Mapping[str, StackResource], site: Site) -> Deployed:
+    """The values of Ref and Fn::GetAtt."""
+    return lambda logical_id, name: PROVIDERS[(each := resources[logical_id]).type].attribute(each, name, site)
+
+
+def outputs_of(template: StackTemplate, deployed: Deployed) -> list[StackOutput]:
+    """The outputs whose values are known."""
+    return [StackOutput(*each) for each in template.outputs(deployed)[0]]
+
+
+def make_plan(
+    stack: Stack, wanted: StackInput, template: StackTemplate, seed: str, site: Site, others: list[Stack]
+) -> tuple[StackPlan, list[StackResource]]:
+    """The plan, and the tables that it deletes. `others` are the other stacks. Raises TemplateError."""
+    planner = _Planner(stack, template, seed, site)
+    for logical_id in template.resources:
+        planner.add(logical_id)
+    planner.remove_others()
+    plan = planner.plan
+    plan.warnings += template.warnings
+    if not any(change.error for change in plan.changes):
+        deployed = values_of(planner.resources, site)
+        outputs = outputs_of(template, deployed)
+        plan.warnings += [f"The output {key} is left out: {why}." for key, why in template.outputs(deployed)[1].items()]
+        if reason := export_conflict(stack, outputs, others):
+            raise TemplateError(reason, ("Outputs",))
+        is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[])
+        plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
+    plan.warnings = [wanted.hide(each) for each in plan.warnings]
+    for change in plan.changes:
+        change.error, change.physical_id = (
+            stack.input.hide(wanted.hide(each)) for each in (change.error, change.physical_id)
+        )
+    return plan, planner.doomed
+
+
+def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack]) -> str:
+    """Why the stack cannot have these outputs, or ""."""
+    wanted = {each.export: each.value for each in outputs if each.export}
+    changed = {each.export for each in stack.outputs if each.export and wanted.get(each.export) != each.value}
+    for other in others:
+        if taken := wanted.keys() & {each.export for each in other.outputs}:
+            return f"Export with name {min(taken)} is already exported by stack {other.name}"
+        if used := changed.intersection(other.imports):
+            verb = "updated" if min(used) in wanted else "deleted"
+            return f"Export {min(used)} cannot be {verb} as it is in use by {other.name}"
+    return ""
+
+
+def obsolete(stack: Stack, kept: Mapping[str, object]) -> list[tuple[StackResource, bool]]:
+    """The resources to delete if only these logical ids stay, and whether each is retained. Tables come last."""
+    removed = [(each, each.deletion_policy != "Delete") for name, each in stack.resources.items() if name not in kept]
+    found = [*((each, each.replace_policy != "Delete") for each in stack.replaced), *removed]
+    found.reverse()
+    return sorted(found, key=lambda each: each[0].type in TABLE_TYPES)
+
+
+class _Planner:
+    def __init__(self, stack: Stack, template: StackTemplate, seed: str, site: Site) -> None:
+        self._stack, self._template, self._seed, self._site = stack, template, seed, site
+        self.plan = StackPlan(skipped={each.logical_id: each.type for each in template.skipped})
+        self.resources: dict[str, StackResource] = {}
+        self.doomed: list[StackResource] = []
+
+    def add(self, logical_id: str) -> None:
+        declared, current = self._template.resources[logical_id], self._stack.resources.get(logical_id)
+        if any(each not in self.resources for each in declared.depends_on):
+            return  # an error above says why
+        change = ResourceChange("Modify" if current else "Add", logical_id, declared.type)
+        change.physical_id = current.physical_id if current else ""
+        try:
+            if not self._fill(change, current):
+                return
+        except (PropertyError, ApiError) as error:
+            inside = error.path if isinstance(error, PropertyError) else ()
+            change.error, change.path = error.message, ("Resources", logical_id, "Properties", *inside)
+        self.plan.changes.append(change)
+
+    def remove_others(self) -> None:
+        for resource, retains in obsolete(self._stack, self._template.resources):
+            if any(is_same(resource, each) for each in self.resources.values()) and resource in self._stack.replaced:
+                continue
+            change = ResourceChange("Remove", resource.logical_id, resource.type, resource.physical_id)
+            if self.plan.skipped.get(resource.logical_id, resource.type) != resource.type:
+                change.error, change.path = _new_type(resource.logical_id).message, ("Resources", resource.logical_id)
+            self._drop(change, resource, retains=retains)
+            self.plan.changes.append(change)
+
+    def _fill(self, change: ResourceChange, current: StackResource | None) -> bool:
+        """False if nothing changes."""
+        deployed, name = values_of(self.resources, self._site), change.logical_id
+        resource, old, is_new = decide(self._stack, self._template, name, deployed, self._seed, self._site)
+        if old is None:
+            change.action, change.physical_id = "Add", resource.physical_id if resource.type in TABLE_TYPES else ""
+            if is_new and current is not None and current.is_created:
+                self.plan.warnings.append(f"{name}: {current.physical_id} was deleted outside the stack.")
+        else:
+            change.properties = list(_differences(old, resource))
+            if not is_same(old, resource):
+                change.replaces = True
+                self._drop(change, old, retains=resource.replace_policy != "Delete")
+        if not resource.is_settled:
+            self._check_name(resource)
+            self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
+        self.resources[name] = resource
+        return resource != current
+
+    def _check_name(self, table: StackResource) -> None:
+        for other in self.resources.values() if table.type in TABLE_TYPES else ():
+            if other.type in TABLE_TYPES and other.physical_id == table.physical_id:
+                raise PropertyError(f"{table.physical_id} already exists in stack as {other.logical_id}.", "TableName")
+
+    def _drop(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
+        change.retains = retains
+        if retains or resource.type not in TABLE_TYPES or (table := own_table(resource, self._site)) is None:
+            return
+        if table.deletion_protection:
+            self.plan.warnings.append(
+                f"{change.logical_id}: {table.name} is protected against deletion, so it stays, outside the stack."
+            )
+        else:
+            change.deletes_table = True
+            self.doomed.append(resource)
+
+
+def _differences(old: StackResource, new: StackResource) -> Iterator[str]:
+    for name in sorted({*old.definition, *new.definition, *(key for each in old.earlier for key in each)}):
+        if any(each.get(name) != new.definition.get(name) for each in (old.definition, *old.earlier)):
+            yield _SHOWN_AS.get(name, name)
+    if old.deletion_policy != new.deletion_policy:
+        yield "DeletionPolicy"
+    if old.replace_policy != new.replace_policy:
+        yield "UpdateReplacePolicy"
+
+
+def _new_type(logical_id: str) -> PropertyError:
+    return PropertyError(
+        "Update of resource type is not permitted. "
+        f"The new template modifies resource type of the following resources: [{logical_id}]"
+    )

@@ -1,0 +1,106 @@
+"""What the engine needs to know of a type of resource. Providers are pure: they only name requests."""
+
+# ruff: noqa: ARG002 - the providers share one interface
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple, TypeAlias
+
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.table import Table
+from trizone.router.stacks.model import Definition, PropertyError, StackResource
+from trizone.router.stacks.table_requests import ApiCall
+from trizone.router.tables.table_description import table_arn
+
+Rehearse: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
+"""Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
+
+
+class Site(NamedTuple):
+    """The cluster at one moment, and the stack that is deployed to it."""
+
+    topology: Topology
+    region: str
+    account_id: str
+    regions: tuple[str, ...]
+    has_kinesis: bool
+    rehearse: Rehearse
+    stack_name: str
+    tags: Mapping[str, str]
+
+    def table(self, name: str, table_id: str) -> Table | None:
+        """None also if the name belongs to another table."""
+        table = self.topology.table_named(name)
+        return table if table is not None and table.table_id == table_id else None
+
+    def table_id(self, name: str) -> str:
+        """Empty if there is no such table."""
+        return table.table_id if (table := self.topology.table_named(name)) else ""
+
+    def arn(self, name: str) -> str:
+        """A table's."""
+        return table_arn(self.region, self.account_id, name)
+
+    def check_region(self, region: str, *path: str) -> None:
+        """Raises PropertyError unless it can have a replica."""
+        if region not in self.regions:
+            wanted = ",".join(dict.fromkeys((self.region, *self.regions, region)))
+            raise PropertyError(
+                f"The cluster has no region {region}; start it with `trizone up --regions {wanted}`.", *path
+            )
+
+
+Step: TypeAlias = Callable[[Site], Iterable[ApiCall]]
+"""The requests that are still needed. It is asked again after any failure that may pass, and waits by raising
+`ResourceInUseException`."""
+
+
+class Provider:
+    """Methods raise PropertyError or ApiError."""
+
+    def define(self, properties: object, site: Site) -> Definition:
+        """Check the properties and return their canonical form."""
+        raise NotImplementedError
+
+    def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
+        """The physical and the fixed id of a new resource."""
+        raise NotImplementedError
+
+    def exists(self, resource: StackResource, site: Site) -> bool:
+        """Whether the stack's own resource is there."""
+        raise NotImplementedError
+
+    def replaces(self, old: StackResource, new: Definition) -> bool:
+        """Whether the change needs a new resource. Raises if AWS refuses it."""
+        raise NotImplementedError
+
+    def collides(self, old: Definition, new: Definition) -> bool:
+        """Whether the old resource must go before its replacement can be made."""
+        return False
+
+    def check(self, resource: StackResource, site: Site) -> list[str]:
+        """Raise what applying it would raise, as far as that is known now. Returns warnings."""
+        for step in self.steps(resource, 0):
+            for name, request in step(site):
+                site.rehearse(name, request, None)
+        return []
+
+    def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
+        """The value of "Ref" or an attribute. It is a prediction while the resource is unsettled."""
+        return resource.physical_id if name in ("Ref", "Id") else None
+
+    def steps(self, resource: StackResource, stage: int) -> Iterable[Step]:
+        """What creates or changes it in this stage."""
+        return () if stage else (lambda site: self.apply(resource, site),)
+
+    def apply(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
+        """The only step of a simple resource."""
+        raise NotImplementedError
+
+    def delete(self, resource: StackResource, site: Site) -> Iterable[ApiCall]:
+        """The step that deletes it."""
+        raise NotImplementedError
+
+    def deletion(self, resource: StackResource) -> Iterable[Step]:
+        """All steps of its deletion."""
+        return (lambda site: self.delete(resource, site),)

@@ -1,0 +1,143 @@
+"""The internal table of stacks and change sets, which keeps templates out of the catalog.
+
+A stack is one row that is replaced by compare-and-set. So a step is recorded only by the router that still runs the
+operation, and a router that was taken for dead stops at its next step.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import zlib
+from base64 import b64decode, b64encode
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.cluster.features import Feature
+from trizone.dynamo.errors import ApiError, limit_exceeded
+from trizone.dynamo.values import Item
+from trizone.router.context import RequestContext
+from trizone.router.internal_rows import InternalRows
+from trizone.router.stacks.model import LEASE_S, ChangeSet, Stack
+
+STACKS_MAX: Final = 500
+DELETED_KEPT: Final = 100
+CHANGE_SETS_KEPT: Final = 20
+"""Of each stack. A new one drops the oldest, since every deployment without changes leaves one behind."""
+ROW_BYTES_MAX: Final = 400_000
+"""Compressed; within the size of an item."""
+
+_STACK: Final = "stack "
+_CHANGE_SET: Final = "change set "
+
+_Row = TypeVar("_Row", Stack, ChangeSet)
+
+
+class StackStore:
+    """All methods raise ApiError."""
+
+    def __init__(self, context: RequestContext) -> None:
+        self._context = context
+        self._stacks, self._deleted = self._rows("stacks"), self._rows("deleted")
+        self._writer, self._count = context.random.bytes(8).hex(), 0
+
+    async def get(self, name: str) -> Stack | None:
+        """The stack of this name, unless it was deleted."""
+        item = await self._stacks.get(_STACK + name) if await self._stacks.has_table() else None
+        return await self._alive(_decode(item, Stack)) if item else None
+
+    async def all(self) -> list[Stack]:
+        """The stacks that are not deleted, by name."""
+        stacks = await self._list(self._stacks, _STACK, Stack, 2 * STACKS_MAX)
+        return [await self._alive(stack) for stack in reversed(stacks)]
+
+    async def deleted(self) -> list[Stack]:
+        """The most recently deleted stacks, newest first."""
+        return await self._list(self._deleted, _STACK, Stack, DELETED_KEPT)
+
+    async def prepare_new(self) -> None:
+        """Make the table, and check that there is room for another stack."""
+        await self._stacks.create_table(Feature.STACKS)
+        if len(await self._stacks.last(STACKS_MAX, _STACK)) >= STACKS_MAX:
+            raise limit_exceeded(f"A region may have {STACKS_MAX} stacks; delete one first.")
+
+    async def save(self, stack: Stack) -> bool:
+        """False if somebody else has saved the stack since it was read.
+
+        A revision is a writer and a count, so a save of unknown outcome neither blocks nor overtakes the next.
+        """
+        self._count += 1
+        stack.saved, revision = self._context.clock.wall(), f"{self._writer}{self._count:012}"
+        fields: Item = {"revision": {"S": revision}, **_encode(msgspec.structs.replace(stack, revision=revision))}
+        values: Item = {":known": {"S": stack.revision}, ":own": {"S": self._writer}, ":new": {"S": revision}}
+        condition = "revision = :known OR revision BETWEEN :own AND :new"
+        condition += "" if stack.revision else " OR attribute_not_exists(revision)"
+        if is_saved := await self._stacks.put(_STACK + stack.name, fields, condition, values):
+            stack.revision = revision
+        return is_saved
+
+    async def retire(self, stack: Stack) -> None:
+        """Free the name of a stack that has no resources left. It can still be described by its ARN."""
+        await self.drop_change_sets(stack, await self.change_sets(stack))
+        remains = msgspec.structs.replace(stack, input=msgspec.structs.replace(stack.input, template=""))
+        await self._deleted.put(f"{_STACK}{stack.updated:017.3f} {stack.id}", _encode(remains))
+        await self._stacks.delete(_STACK + stack.name, "begins_with(revision, :own)", {":own": {"S": self._writer}})
+        rows = await self._deleted.last(2 * DELETED_KEPT, _STACK)
+        await self._deleted.delete_all(row["name"]["S"] for row in rows[DELETED_KEPT:])
+
+    async def change_sets(self, stack: Stack) -> list[ChangeSet]:
+        """Oldest first."""
+        found = await self._list(self._rows(stack.id), _CHANGE_SET, ChangeSet, 10 * CHANGE_SETS_KEPT)
+        return sorted(found, key=lambda each: each.created)
+
+    async def change_set(self, stack: Stack, name: str) -> ChangeSet | None:
+        """The one with this name."""
+        item = await self._rows(stack.id).get(_CHANGE_SET + name)
+        return _decode(item, ChangeSet) if item else None
+
+    async def add_change_set(self, stack: Stack, added: ChangeSet) -> bool:
+        """False if its name is taken."""
+        fields = _encode(added)
+        await self.drop_change_sets(stack, (await self.change_sets(stack))[: 1 - CHANGE_SETS_KEPT])
+        return await self._rows(stack.id).put(_CHANGE_SET + added.name, fields, "attribute_not_exists(body)")
+
+    async def drop_change_sets(self, stack: Stack, dropped: list[ChangeSet]) -> None:
+        """Delete these change sets."""
+        await self._rows(stack.id).delete_all(_CHANGE_SET + each.name for each in dropped)
+
+    async def _alive(self, stack: Stack) -> Stack:
+        """End an operation whose router has gone. If that cannot be stored now, the next operation stores it."""
+        if stack.is_busy and abs((now := self._context.clock.wall()) - stack.saved) > LEASE_S:
+            stack.interrupt(now)
+            try:
+                if not await self.save(stack):
+                    return await self.get(stack.name) or stack
+            except ApiError:
+                pass
+        return stack
+
+    async def _list(self, rows: InternalRows, prefix: str, kind: type[_Row], limit: int) -> list[_Row]:
+        found = []
+        for item in await rows.last(limit, prefix) if await rows.has_table() else ():
+            found.append(_decode(item, kind))
+            await asyncio.sleep(0)  # other requests go on
+        return found
+
+    def _rows(self, group: str) -> InternalRows:
+        return InternalRows(self._context, "stacks", "group", group)
+
+
+def check_size(row: Stack | ChangeSet, share: float = 1.0) -> bytes:
+    """The compressed row. Raises ApiError if it needs more than this share of the limit."""
+    packed = zlib.compress(msgspec.json.encode(row), 1)
+    if len(packed) > share * ROW_BYTES_MAX:
+        raise limit_exceeded("The stack is too large to be stored; split its template.")
+    return packed
+
+
+def _encode(row: Stack | ChangeSet) -> Item:
+    return {"body": {"B": b64encode(check_size(row)).decode()}}
+
+
+def _decode(item: Item, kind: type[_Row]) -> _Row:
+    return msgspec.json.decode(zlib.decompress(b64decode(item["body"]["B"])), type=kind)

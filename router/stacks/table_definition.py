@@ -1,0 +1,171 @@
+"""One canonical definition for Table and GlobalTable, and AWS's rules for changing it. Pure.
+
+It has a Table's properties, with indexes, attributes and tags by name. A GlobalTable becomes the Table of the stack's
+region, with `Replicas` for the other regions and `Scaling` by "direction/index/region". All raise PropertyError.
+
+Sources: CloudFormation's user guide and resource schemas; texts as public reports quote them (aws-cdk#14920).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from trizone.router.stacks.model import Definition, PropertyError
+from trizone.router.stacks.properties import GLOBAL_TABLE_PROPERTIES, TABLE_PROPERTIES, conform
+from trizone.templates.kinds import GLOBAL_TABLE
+
+INDEXES: Final = "GlobalSecondaryIndexes"
+ONE_INDEX: Final = "Cannot perform more than one GSI creation or deletion in a single update"
+INDEX_IS_FIXED: Final = (
+    "Cannot update GSI's properties other than Provisioned Throughput and Contributor Insights Specification. "
+    "You can create a new GSI with a different name."
+)
+_READS: Final = ("ReadProvisionedThroughputSettings", "ReadOnDemandThroughputSettings")
+
+
+def define_table(properties: object, stack_tags: Mapping[str, str]) -> Definition:
+    """Of an AWS::DynamoDB::Table."""
+    return _canonical(conform(TABLE_PROPERTIES, properties), stack_tags)
+
+
+def define_global_table(properties: object, stack_tags: Mapping[str, str], region: str) -> Definition:
+    """Of an AWS::DynamoDB::GlobalTable."""
+    table = conform(GLOBAL_TABLE_PROPERTIES, properties)
+    replicas = by_name(table.pop("Replicas"), "Region", "Replicas")
+    if region not in replicas:
+        raise PropertyError(f"The Replicas section must contain an entry for the current region, {region}.", "Replicas")
+    if len(replicas) > 1 and "StreamSpecification" not in table:
+        raise PropertyError("StreamSpecification is required for a table with more than one replica.", "Replicas")
+    if table.pop("MultiRegionConsistency", "EVENTUAL") != "EVENTUAL":
+        raise PropertyError("Trizone supports only the MultiRegionConsistency EVENTUAL.", "MultiRegionConsistency")
+    scaling: dict[str, Any] = {}
+    views = {name: _canonical(_in_region(table, each, scaling), stack_tags) for name, each in replicas.items()}
+    return _without_empty({**views.pop(region), "Replicas": views, "Scaling": scaling})
+
+
+def by_name(entries: list[dict[str, Any]], key: str, *path: str) -> dict[str, Any]:
+    """The entries by their member `key`."""
+    found = {each[key]: each for each in entries}
+    if len(found) < len(entries):
+        raise PropertyError(f"Two entries of {path[-1]} have the same {key}.", *path)
+    return found
+
+
+def tags_by_key(tags: list[dict[str, str]]) -> dict[str, str]:
+    """A list of tags as a dictionary."""
+    return {key: tag["Value"] for key, tag in by_name(tags, "Key", "Tags").items()}
+
+
+def _in_region(table: dict[str, Any], replica: dict[str, Any], scaling: dict[str, Any]) -> dict[str, Any]:
+    """The properties of a Table that equals this replica. Adds to `scaling`."""
+    own = dict(replica)
+    region, overrides = own.pop("Region"), by_name(own.pop(INDEXES, []), "IndexName", "Replicas", INDEXES)
+    is_provisioned = table.get("BillingMode", "PROVISIONED") == "PROVISIONED"
+    if unknown := set(overrides) - {each["IndexName"] for each in table.get(INDEXES, ())}:
+        raise PropertyError(
+            f"The replica in {region} names the index {min(unknown)}, which is not defined.", "Replicas"
+        )
+    for member, part in (("ReplicaStreamSpecification", "StreamSpecification"), ("SSESpecification",) * 2):
+        if member in own:
+            if part not in table:
+                raise PropertyError(f"A replica's {member} needs the table's {part}.", "Replicas")
+            own[part] = table[part] | own.pop(member)
+    inherited = {name: own[name] for name in _READS[:1] if name in own}
+    own[INDEXES] = [
+        _with_capacity(inherited | each | overrides.get(each["IndexName"], {}), region, scaling, is_provisioned)
+        for each in table.get(INDEXES, ())
+    ]
+    return _with_capacity(table | own, region, scaling, is_provisioned)
+
+
+def _with_capacity(owner: dict[str, Any], region: str, scaling: dict[str, Any], is_provisioned: bool) -> dict[str, Any]:
+    """Translate the capacity settings of a table or index."""
+    units, ceilings = {}, {}
+    for way, place in (("Read", region), ("Write", "")):
+        ceilings |= owner.pop(f"{way}OnDemandThroughputSettings", {})
+        settings = owner.pop(member := f"{way}ProvisionedThroughputSettings", {})
+        path = "Replicas" if place else member
+        if bool(settings) != is_provisioned:
+            rule = (
+                "must be specified when BillingMode is PROVISIONED" if is_provisioned else "needs PROVISIONED billing"
+            )
+            raise PropertyError(f"{member} {rule}.", path)
+        if scaled := settings.get(f"{way}CapacityAutoScalingSettings"):
+            scaling[f"{way}/{owner.get('IndexName', '')}/{place}"] = scaled
+            units[f"{way}CapacityUnits"] = scaled.get("SeedCapacity", scaled["MinCapacity"])
+        elif settings:
+            units[f"{way}CapacityUnits"] = settings["ReadCapacityUnits"]
+    return _without_empty(owner | {"ProvisionedThroughput": units, "OnDemandThroughput": ceilings})
+
+
+def _canonical(table: dict[str, Any], stack_tags: Mapping[str, str]) -> Definition:
+    table = {"BillingMode": "PROVISIONED", **table}
+    attributes = by_name(table["AttributeDefinitions"], "AttributeName", "AttributeDefinitions")
+    table["AttributeDefinitions"] = {name: each["AttributeType"] for name, each in attributes.items()}
+    table["Tags"] = {**stack_tags, **tags_by_key(table.get("Tags", []))}
+    for kind in (INDEXES, "LocalSecondaryIndexes"):
+        table[kind] = by_name(table.get(kind, []), "IndexName", kind)
+    for owner in (table, *table[INDEXES].values()) if table["BillingMode"] == "PAY_PER_REQUEST" else ():
+        if not any(owner.get("ProvisionedThroughput", {}).values()):  # templates for both modes give zeros
+            owner.pop("ProvisionedThroughput", None)
+    if (ttl := table.get("TimeToLiveSpecification")) and ttl["Enabled"] and not ttl.get("AttributeName"):
+        raise PropertyError("AttributeName is required when time to live is enabled.", "TimeToLiveSpecification")
+    return _without_empty(table)
+
+
+def _without_empty(members: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in members.items() if value not in ({}, [])}
+
+
+def needs_replacement(kind: str, old: Definition, new: Definition) -> bool:
+    """Whether the change needs a new table."""
+    types = old["AttributeDefinitions"]
+    fixed = ("TableName", "KeySchema", *(("LocalSecondaryIndexes",) if kind == GLOBAL_TABLE else ()))
+    is_needed = any(old.get(name) != new.get(name) for name in fixed) or any(
+        types.get(name, wanted) != wanted for name, wanted in new["AttributeDefinitions"].items()
+    )
+    if is_needed and "TableName" in new and new["TableName"] == old.get("TableName"):
+        raise PropertyError(
+            "CloudFormation cannot update a stack when a custom-named resource requires replacing. "
+            f"Rename {new['TableName']} and update the stack again.",
+            "TableName",
+        )
+    return is_needed
+
+
+def check_update(old: Definition, new: Definition) -> None:
+    """The rules for a change in place."""
+    if old.get("LocalSecondaryIndexes") != new.get("LocalSecondaryIndexes"):
+        raise PropertyError("Local secondary indexes cannot change after a table's creation.", "LocalSecondaryIndexes")
+    before, after = old.get(INDEXES, {}), new.get(INDEXES, {})
+    if any(_layout(before[name]) != _layout(after[name]) for name in before.keys() & after.keys()):
+        raise PropertyError(INDEX_IS_FIXED, INDEXES)
+    if len(before.keys() ^ after.keys()) > 1:
+        raise PropertyError(ONE_INDEX, INDEXES)
+    regions = old.get("Replicas", {}).keys() ^ new.get("Replicas", {}).keys()
+    if len(regions) > 1:
+        raise PropertyError("Only one replica can be added or removed in a single update.", "Replicas")
+    if "Replicas" in old and stream_view(old) != stream_view(new):
+        raise PropertyError("StreamSpecification can change only while a table has one replica.", "StreamSpecification")
+    if ttl_attribute(old) and ttl_attribute(new) not in ("", ttl_attribute(old)):
+        raise PropertyError(
+            "Cannot change the attribute of time to live. Disable it first, and enable it in a later update.",
+            "TimeToLiveSpecification",
+        )
+
+
+def stream_view(definition: Definition) -> str:
+    """Empty without a stream."""
+    return str(definition.get("StreamSpecification", {}).get("StreamViewType", ""))
+
+
+def ttl_attribute(definition: Definition) -> str:
+    """Empty unless time to live is enabled."""
+    wanted = definition.get("TimeToLiveSpecification", {})
+    return str(wanted["AttributeName"]) if wanted.get("Enabled") else ""
+
+
+def _layout(index: dict[str, Any]) -> object:
+    projection = index["Projection"]
+    return index["KeySchema"], projection.get("ProjectionType"), sorted(projection.get("NonKeyAttributes", ()))

@@ -1,0 +1,194 @@
+"""The providers of Table, GlobalTable and CDK's Custom::DynamoDBReplica. Pure."""
+
+# ruff: noqa: ARG002 - the providers share one interface
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.dynamo.errors import resource_in_use
+from trizone.dynamo.table import Table
+from trizone.router.stacks import table_definition as definitions
+from trizone.router.stacks import table_requests as requests
+from trizone.router.stacks.model import Definition, PropertyError, StackResource
+from trizone.router.stacks.properties import REPLICA_PROPERTIES, conform
+from trizone.router.stacks.provider import Provider, Site, Step
+from trizone.router.stacks.table_requests import Requests, TableState
+from trizone.router.tables.replicas import is_replica
+from trizone.templates.kinds import TABLE
+
+FUTURE_LABEL: Final = "1970-01-01T00:00:00.000"
+"""Stands for the label of a stream that a plan has yet to enable."""
+PROTECTED: Final = (
+    "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
+)
+
+
+class TableProvider(Provider):
+    """A table belongs to the stack only under the TableId that was recorded before its creation."""
+
+    def __init__(self, kind: str) -> None:
+        self._kind = kind
+
+    def define(self, properties: object, site: Site) -> Definition:
+        if self._kind == TABLE:
+            return definitions.define_table(properties, site.tags)
+        return definitions.define_global_table(properties, site.tags, site.region)
+
+    def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
+        generated = f"{f'{site.stack_name}-{logical_id}'[:242]}-{new_id[-12:].upper()}"
+        return definition.get("TableName", generated), new_id
+
+    def exists(self, resource: StackResource, site: Site) -> bool:
+        return own_table(resource, site) is not None
+
+    def replaces(self, old: StackResource, new: Definition) -> bool:
+        if definitions.needs_replacement(self._kind, old.definition, new):
+            return True
+        for earlier in old.earlier:  # an interrupted update may be taken back, or run again
+            with suppress(PropertyError):
+                definitions.check_update(earlier, new)
+                return False
+        definitions.check_update(old.definition, new)
+        return False
+
+    def check(self, resource: StackResource, site: Site) -> list[str]:
+        wanted, name = resource.definition, resource.physical_id
+        for region in wanted.get("Replicas", ()):
+            site.check_region(region, "Replicas")
+        if name.startswith("arn:"):
+            raise PropertyError("TableName must be a name, not an ARN.", "TableName")
+        new = site.rehearse("CreateTable", requests.create_request(name, wanted), None)
+        table = own_table(resource, site) or new
+        if table is new and (other := site.topology.table_named(name)) is not None and other.status != "DELETING":
+            raise _taken(name)
+        for step in (each for stage in requests.STAGES for each in stage if each is not requests.settled_replicas):
+            assert table is not None
+            idle = replace(table, global_indexes=tuple(replace(each, status="ACTIVE") for each in table.global_indexes))
+            for operation, request in step(_state(resource, table := idle, site)):
+                table = site.rehearse(operation, request, table)
+        if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
+            return ["The Kinesis destination stays inactive, because the setting kinesis_endpoint is empty."]
+        return []
+
+    def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
+        arn, view = site.arn(resource.physical_id), definitions.stream_view(resource.definition)
+        if name == "StreamArn" and view:
+            stream = table.stream if (table := own_table(resource, site)) else None
+            is_kept = stream is not None and (stream.view == view or not resource.touches(definitions.stream_view))
+            return f"{arn}/stream/{stream.label if stream and is_kept else FUTURE_LABEL}"
+        return {"Ref": resource.physical_id, "Arn": arn, "TableId": resource.fixed_id}.get(name)
+
+    def steps(self, resource: StackResource, stage: int) -> Iterable[Step]:
+        first = () if stage or resource.is_created else (partial(_create, resource),)
+        return (*first, *(partial(_on_live, each, resource) for each in requests.STAGES[stage]))
+
+    def deletion(self, resource: StackResource) -> Iterable[Step]:
+        bare = {name: value for name, value in resource.definition.items() if name not in ("Replicas", "Scaling")}
+        alone = replace(resource, definition=bare, earlier=[*resource.earlier, resource.definition], is_created=True)
+        parts = (requests.auto_scaling, requests.old_replicas, requests.settled_replicas)
+        return (*(partial(_on_live, each, alone, may_be_gone=True) for each in parts), *super().deletion(resource))
+
+    def delete(self, resource: StackResource, site: Site) -> Requests:
+        if own_table(resource, site) is not None:
+            yield "DeleteTable", {"TableName": resource.physical_id}
+
+
+def own_table(resource: StackResource, site: Site) -> Table | None:
+    """The table that the stack has created."""
+    table = site.table(resource.physical_id, resource.fixed_id)
+    return None if table is None or table.status == "DELETING" else table
+
+
+def unprotect(resource: StackResource, site: Site) -> Requests:
+    """The step that lets a rollback delete a table which its own operation has made."""
+    if (table := own_table(resource, site)) is not None and table.deletion_protection:
+        yield "UpdateTable", {"TableName": table.name, "DeletionProtectionEnabled": False}
+
+
+def _create(resource: StackResource, site: Site) -> Requests:
+    name = resource.physical_id
+    if (table := site.topology.table_named(name)) is None:
+        yield "CreateTable", requests.create_request(name, resource.definition)
+    elif table.status == "DELETING":
+        raise resource_in_use(f"The table {name} is still being deleted.")
+    elif table.table_id != resource.fixed_id:
+        raise _taken(name)
+
+
+def _on_live(
+    step: Callable[[TableState], Requests], resource: StackResource, site: Site, *, may_be_gone: bool = False
+) -> Requests:
+    if (table := own_table(resource, site)) is None:
+        if may_be_gone:
+            return
+        raise PropertyError(f"The stack's table {resource.physical_id} no longer exists.")
+    if table.status == "CREATING":
+        raise resource_in_use(f"The table {table.name} is still being created.")
+    yield from step(_state(resource, table, site))
+
+
+def _state(resource: StackResource, table: Table, site: Site) -> TableState:
+    return TableState(resource, table, site.arn(table.name), site.region)
+
+
+def _taken(name: str) -> PropertyError:
+    return PropertyError(f"The table {name} already exists, and this stack did not create it.", "TableName")
+
+
+class ReplicaProvider(Provider):
+    """Its fixed id is the TableId of the table that it replicates."""
+
+    def define(self, properties: object, site: Site) -> Definition:
+        definition: Definition = conform(REPLICA_PROPERTIES, properties)
+        return definition
+
+    def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
+        name, region = definition["TableName"], definition["Region"]
+        if (table := site.topology.table_named(name)) is not None and is_replica(table, region):
+            raise PropertyError(f"The table {name} has a replica in {region} that this stack did not create.", "Region")
+        return f"{name}-{region}", site.table_id(name)
+
+    def exists(self, resource: StackResource, site: Site) -> bool:
+        table = site.table(resource.definition["TableName"], resource.fixed_id)
+        return table is not None and is_replica(table, resource.definition["Region"])
+
+    def replaces(self, old: StackResource, new: Definition) -> bool:
+        return any(old.definition[name] != new[name] for name in ("TableName", "Region"))
+
+    def check(self, resource: StackResource, site: Site) -> list[str]:
+        site.check_region(resource.definition["Region"], "Region")
+        return super().check(resource, site)
+
+    def steps(self, resource: StackResource, stage: int) -> Iterable[Step]:
+        return () if stage else (partial(self.apply, resource), partial(_wait, resource, is_wanted=True))
+
+    def apply(self, resource: StackResource, site: Site) -> Requests:
+        if not self.exists(resource, site):
+            yield _replica_update(resource, "Create")
+
+    def deletion(self, resource: StackResource) -> Iterable[Step]:
+        if resource.definition.get("SkipReplicaDeletion"):
+            return ()
+        return (*super().deletion(resource), partial(_wait, resource, is_wanted=False))
+
+    def delete(self, resource: StackResource, site: Site) -> Requests:
+        if self.exists(resource, site):
+            yield _replica_update(resource, "Delete")
+
+
+def _replica_update(resource: StackResource, action: str) -> requests.ApiCall:
+    updates = [{action: {"RegionName": resource.definition["Region"]}}]
+    return "UpdateTable", {"TableName": resource.definition["TableName"], "ReplicaUpdates": updates}
+
+
+def _wait(resource: StackResource, site: Site, *, is_wanted: bool) -> Requests:
+    wanted = resource.definition
+    table = site.table(wanted["TableName"], resource.fixed_id)
+    if table is not None and not (is_wanted and wanted.get("SkipReplicationCompletedWait")):
+        requests.check_replica(table, wanted["Region"], is_wanted=is_wanted)
+    yield from ()
