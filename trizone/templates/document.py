@@ -25,6 +25,12 @@ _FRACTION: Final = re.compile(r"-?[0-9]{1,17}\.[0-9]{1,17}")
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _WORDS: Final[Mapping[str, bool | None]] = {"": None, "~": None, "null": None, "true": True, "false": False}
 _OLD_WORDS: Final[Mapping[str, bool | None]] = {**_WORDS, "yes": True, "on": True, "no": False, "off": False}
+_SLIPS: Final = {
+    "\t": "indent with spaces, not tabs",
+    "\xa0": "replace the no-break spaces with plain ones",
+    "```": "remove the Markdown fence",
+    "// ": "neither JSON nor YAML has // comments",
+}
 _YAML_TAG: Final = "tag:yaml.org,2002:"
 
 
@@ -300,8 +306,9 @@ def _read_yaml(text: str, builder: _TreeBuilder, words: Mapping[str, bool | None
                 builder.alias(str(event.anchor), line)
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 0
-        tabs = "; indent with spaces, not tabs" if "\t" in "".join(text.split("\n")[line - 1 : line]) else ""
-        raise builder.error(f"This is not valid YAML: {error.problem}{tabs}.", line) from None
+        near = "".join(text.split("\n")[max(line - 2, 0) : line])
+        advice = next((f"; {words}" for sign, words in _SLIPS.items() if sign in near), "")
+        raise builder.error(f"This is not valid YAML: {error.problem}{advice}.", line) from None
     except (yaml.YAMLError, UnicodeError) as error:
         line = text.encode()[: getattr(error, "position", 0)].count(b"\n") + 1
         raise builder.error("This is not valid YAML: it has a character that is not allowed.", line) from None

@@ -11,6 +11,7 @@ from trizone.templates.intrinsics import function_of
 
 _KEY_TYPES: Final = {"String": "S", "Number": "N", "Binary": "B"}
 _TABLE_MEMBERS: Final = ("TableName", "ProvisionedThroughput", "SSESpecification", "PointInTimeRecoverySpecification")
+_STREAM_EVENTS: Final = ("DynamoDB", "Kinesis", "MSK")
 _INHERITED: Final = ("Condition", "DeletionPolicy", "UpdateReplacePolicy")
 
 
@@ -35,8 +36,10 @@ def expand_sam(template: dict[str, Any], work: WorkAllowance) -> LinedDict:
             continue
         events = members(properties.pop("Events", None))
         for event_name, event in events.items():
-            if members(event).get("Type") == "DynamoDB":
-                here = (*path, "Properties", "Events", event_name)
+            here, source = (*path, "Properties", "Events", event_name), members(event).get("Type")
+            if source not in _STREAM_EVENTS and "Stream" in members(members(event).get("Properties")):
+                raise TemplateError(f"The type of an event with a Stream is one of {', '.join(_STREAM_EVENTS)}.", here)
+            if source == "DynamoDB":
                 work.spend(here, 1, len(name) + len(str([resource.get(key) for key in _INHERITED])))
                 if name + event_name in resources:
                     raise TemplateError(f"The event needs the logical id {name}{event_name}, which is taken.", here)

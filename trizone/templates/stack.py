@@ -27,6 +27,7 @@ MAX_RESOURCES: Final = 2_000  # CloudFormation allows 500, but Serverless plugin
 MAX_WARNINGS: Final = 200
 LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
 
+_SPELLINGS: Final = {each.lower(): each for each in (*kinds.SUPPORTED, kinds.SIMPLE_TABLE)}
 _POLICIES: Final = {
     "DeletionPolicy": ("Delete", "Retain", "RetainExceptOnCreate"),
     "UpdateReplacePolicy": ("Delete", "Retain"),
@@ -202,6 +203,9 @@ class StackTemplate:
         if kind == "Fn::Transform":
             self._warn("Fn::Transform is not run, so its resources are missing.", ("Resources", logical_id))
         if kind not in kinds.SUPPORTED:
+            if meant := _SPELLINGS.get(kind.lower().strip(" .")):
+                reason = f"Template format error: Unrecognized resource types: [{kind}]; write {meant}."
+                raise TemplateError(reason, ("Resources", logical_id, "Type"))
             return ""
         if not re.fullmatch("[A-Za-z0-9]{1,255}", logical_id):
             reason = f"Template format error: Resource name {logical_id} is non alphanumeric."
@@ -329,7 +333,7 @@ class StackTemplate:
         if (value := evaluator.value(output["Value"], (*path, "Value"))) is None:
             return []
         if isinstance(value, dict | list):
-            raise TemplateError("Template format error: The Value of an output must be a string.", (*path, "Value"))
+            raise UnknownValueError("", "Its value is not a string", path)
         export = members(evaluator.value(output.get("Export"), (*path, "Export"))).get("Name", "")
         value, export = (each if each is PENDING else as_text(each) for each in (value, export))
         description = output.get("Description")

@@ -60,6 +60,7 @@ REFUSED = {
     "line 2: A second YAML": "a: 1\n--- {}",
     "line 2: .* not tabs": "a:\n\tb: 1",
     "line 2: This is not valid JSON": '{"a": 1\n"b": 2}',
+    "no-break": "a:\xa0b\nc: d",
     "not allowed": "a: \x01",
     "surrogate": '{"a": "\\ud800"}',
     "merge key": "<<: 1",

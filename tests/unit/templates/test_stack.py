@@ -97,7 +97,8 @@ def test_values_that_do_not_matter_here_block_no_table():
         AROUND + "{SSESpecification: !If [Five, {KMSMasterKeyId: !ImportValue key}, {}], "
         "KinesisStreamSpecification: {StreamArn: !GetAtt Queue.Arn}, "
         "Tags: [{Key: a, Value: !Ref Queue}, {Key: b, Value: c}]}\n"
-        "Outputs: {Url: {Value: !Ref Queue}, Name: {Value: !Sub 'x${Orders}', Export: {Name: !Ref Stage}}}"
+        "Outputs: {Url: {Value: !Ref Queue}, All: {Value: !Ref Zones}, "
+        "Name: {Value: !Sub 'x${Orders}', Export: {Name: !Ref Stage}}}"
     )
     assert template.properties("Orders", all_pending) == {
         "SSESpecification": {"KMSMasterKeyId": "alias/key"},
@@ -106,7 +107,7 @@ def test_values_that_do_not_matter_here_block_no_table():
     }
     assert len(template.warnings) == 3
     known, left_out = template.outputs(lambda name, attribute: name + attribute)
-    assert (known, list(left_out)) == ([("Name", "xOrdersRef", "", "dev")], ["Url"])
+    assert (known, list(left_out)) == ([("Name", "xOrdersRef", "", "dev")], ["Url", "All"])
     assert template.outputs(all_pending)[0][0].value is PENDING
     assert [each.logical_id for each in template.skipped] == ["Queue", "Work", "Live"]
 
@@ -220,3 +221,18 @@ Resources:
         "FunctionName": "arn:aws:lambda:eu-west-1:111122223333:function:work:live",
     }
     assert str(template.error("No.", "WorkChanges", "BatchSize")) == "t.yaml:11: WorkChanges.Properties.BatchSize: No."
+
+
+@pytest.mark.parametrize(
+    ("resource", "reason"),
+    [
+        ("{Type: AWS::DynamoDb::Table}", "write AWS::DynamoDB::Table"),
+        (
+            "{Type: AWS::Serverless::Function, Properties: {Events: {E: {Type: dynamodb, Properties: {Stream: s}}}}}",
+            "one of DynamoDB",
+        ),
+    ],
+)
+def test_a_misspelt_type_is_not_skipped(resource, reason):
+    with pytest.raises(TemplateError, match=reason):
+        stack(f"Resources: {{A: {resource}}}")

@@ -51,14 +51,16 @@ class _ServiceCompiler:
     def compile(self) -> LoadedTemplate:
         if self._known("self:useDotenv") or as_text(self._known("self:frameworkVersion")).lstrip("^~>= ")[:1] == "4":
             self._variables.read_dotenv(as_text(self._known("sls:stage")))
-        written = self._resources()
-        template = _overlaid({"Resources": self._functions(members(written.get("Resources")))}, written)
+        template = self._resources()
+        written = members(template.get("Resources"))
+        template["Resources"] = _overlaid(self._functions(written), written)
         self._finish(template)
         # The functions' variables often hold secrets, and only the command that runs the handlers needs them.
         body = json.dumps(template, separators=(",", ":"), ensure_ascii=False)
         for name, environment in self._environments.items():
             own = {"Properties": {"Environment": {"Variables": environment}}}
-            template["Resources"][name] = _overlaid(own, template["Resources"][name])
+            if name in template["Resources"]:
+                template["Resources"][name] = _overlaid(own, template["Resources"][name])
         service = self._known("self:service") or self._files.folder.resolve().name
         name = self._known("self:provider.stackName") or f"{service}-{self._known('sls:stage') or 'dev'}"
         region = self._known("self:provider.region") if "region" in members(self._known("self:provider")) else None
@@ -90,9 +92,7 @@ class _ServiceCompiler:
     def _is_gap(self, value: Any, place: FileLine | None) -> bool:
         """Notes a whole part that cannot be read."""
         if is_unresolved(value):
-            self._gaps.append(
-                TemplateError(f"{listed(value[UNRESOLVED])[-1]}.", (), *(place or (self._source.file, 0)))
-            )
+            self._gaps.append(TemplateError(f"{value[UNRESOLVED][1]}.", (), *(place or (self._source.file, 0))))
         return is_unresolved(value)
 
     def _parts(self, key: str) -> Iterator[dict[str, Any]]:

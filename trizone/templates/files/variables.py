@@ -20,7 +20,8 @@ _LOCAL_SOURCES: Final = ("self", "opt", "sls", "env", "param", "file")
 
 
 def is_unresolved(value: object) -> bool:
-    return isinstance(value, dict) and UNRESOLVED in value
+    mark = members(value).get(UNRESOLVED)
+    return isinstance(mark, list) and len(mark) == 2
 
 
 class ServerlessVariables:
