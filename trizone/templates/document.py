@@ -48,6 +48,8 @@ class LinedDict(dict[str, Any]):
 
 
 class LinedList(list[Any]):
+    """`places` has the file and line of each item that was read from a file."""
+
     def __init__(self) -> None:
         super().__init__()
         self.places: dict[int, FileLine] = {}
@@ -59,6 +61,7 @@ class LinedList(list[Any]):
 
 
 def place_of(container: object, key: str | int) -> FileLine | None:
+    """Where a member was written, if its container knows."""
     places: Mapping[str | int, FileLine] = getattr(container, "places", {})
     return places.get(key)
 
@@ -75,6 +78,8 @@ def listed(value: object) -> list[Any]:
 
 @dataclass(frozen=True)
 class TemplateDocument:
+    """Parsed values, which can tell the file and line of a path."""
+
     data: Any
     file: str = ""
     warnings: tuple[str, ...] = ()
@@ -108,6 +113,7 @@ def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> Te
 
 
 def decoded(body: str | bytes, file: str) -> str:
+    """The text, without a byte order mark and with plain line ends."""
     too_large = TemplateLimitError(f"The template is larger than {MAX_BYTES:,} bytes; split it.", file=file)
     if len(body) > 2 * MAX_BYTES + 2:
         raise too_large

@@ -16,6 +16,8 @@ from trizone.templates.parameters import as_text
 
 
 class SpecialValue(enum.Enum):
+    """What a resolved property may hold besides JSON's values."""
+
     PENDING = "(known after deployment)"
 
 
@@ -28,6 +30,7 @@ _DYNAMIC: Final = re.compile(r"\{\{resolve:(ssm|ssm-secure|secretsmanager):([^{}
 
 
 def has_pending(value: object) -> bool:
+    """Whether any part of the value is known only after deployment."""
     if isinstance(value, dict | list):
         return any(map(has_pending, value.values() if isinstance(value, dict) else value))
     return value is PENDING
@@ -55,6 +58,8 @@ class TemplateNames(Protocol):
 
 
 class IntrinsicEvaluator:
+    """Gives the values of a template's expressions. Each step is charged to `work`."""
+
     def __init__(self, template: Mapping[str, Any], names: TemplateNames, work: WorkAllowance) -> None:
         self.template, self.work = template, work
         self._names = names

@@ -16,6 +16,8 @@ _VARIABLE: Final = re.compile(r"([$&])\{([^${}]*)\}")
 
 
 class LoopExpander:
+    """`passed_over` has the loops that make no table and whose collection is unknown."""
+
     def __init__(self, evaluator: IntrinsicEvaluator) -> None:
         self._evaluator = evaluator
         self.passed_over: list[TemplateError] = []

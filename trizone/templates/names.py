@@ -19,6 +19,8 @@ MAX_FUNCTION_NAME: Final = 64
 
 
 class StackScope(NamedTuple):
+    """Where a stack is deployed, which gives the pseudo parameters."""
+
     name: str
     region: str
     account_id: str
@@ -29,6 +31,7 @@ class StackScope(NamedTuple):
 
 
 def all_pending(_logical_id: str, _attribute: str) -> Any:
+    """The values of resources before any is deployed."""
     return PENDING
 
 

@@ -19,6 +19,8 @@ def as_text(value: object) -> str:
 
 @dataclass(frozen=True)
 class TemplateParameter:
+    """A declaration in `Parameters`. The default of a list has commas between its items."""
+
     name: str
     type: str
     default: str | None
@@ -75,6 +77,7 @@ def _number(value: object) -> float:
 
 
 def declared_parameters(document: TemplateDocument) -> dict[str, TemplateParameter]:
+    """By name, in the template's order."""
     found = {}
     for name, declaration in members(members(document.data).get("Parameters")).items():
         if name == "Fn::Transform":

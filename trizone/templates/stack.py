@@ -60,6 +60,7 @@ class TemplateOutput(NamedTuple):
 
 
 def transforms(document: TemplateDocument) -> list[str]:
+    """The names in `Transform`."""
     declared = listed(members(document.data).get("Transform"))
     return [as_text(each.get("Name") if isinstance(each, dict) else each) for each in declared]
 

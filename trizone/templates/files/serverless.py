@@ -33,6 +33,7 @@ _SECTIONS: Final = ("Resources", "Parameters", "Conditions", "Mappings", "Output
 
 
 def load_service(source: TemplateDocument, folder: Path, options: LoadOptions) -> LoadedTemplate:
+    """`source` is the parsed serverless.yml, and `folder` the one that it is in."""
     try:
         return _ServiceCompiler(source, folder, options).compile()
     except TemplateError as error:

@@ -20,6 +20,7 @@ _LOCAL_SOURCES: Final = ("self", "opt", "sls", "env", "param", "file")
 
 
 def is_unresolved(value: object) -> bool:
+    """Whether the value is the mark of a variable that could not be resolved."""
     mark = members(value).get(UNRESOLVED)
     return isinstance(mark, list) and len(mark) == 2
 
