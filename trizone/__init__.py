@@ -3,7 +3,7 @@
 The modules directly in this package are public, with the names in their `__all__`. Every subpackage is internal, except
 for the name `trizone.cluster.Cluster`. See docs/using/public-interface.md. The layers, from the top:
 
-    __main__  in_process  faults  triggers  streams  errors         the public interface, with pytest_plugin
+    __main__  in_process  faults  triggers  stacks  streams  errors the public interface, with pytest_plugin
     cli  console  scenario  launcher  handlers  client  local       the tools behind it
     router  storagenode  autoadmin  replicator                      the services, which never import each other
     formats  cluster                                                what they share

@@ -23,6 +23,7 @@ from trizone.cli.partition import add_partition_commands
 from trizone.cli.regions import add_region_commands
 from trizone.cli.requests import add_request_commands
 from trizone.cli.scenario import add_scenario_commands
+from trizone.cli.stacks.commands import add_stack_commands
 from trizone.cli.status import add_status_commands
 from trizone.cli.table import add_table_commands
 from trizone.cli.throttling import add_throttling_command
@@ -52,6 +53,7 @@ def parser() -> argparse.ArgumentParser:
     add_console_command(commands)
     add_status_commands(commands)
     add_table_commands(commands)
+    add_stack_commands(commands)
     add_throttling_command(commands)
     add_partition_commands(commands)
     add_request_commands(commands)

@@ -36,13 +36,14 @@ from trizone.cluster.settings import (
 from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.cluster.system.sockets import hold_port
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
-from trizone.errors import CommandError
+from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
 from trizone.launcher.services import Services
 from trizone.local.temporary import temporary_folder
 
 if TYPE_CHECKING:
     from trizone.router.triggers.service import RouterTriggers
+    from trizone.stacks import DeployedStack
     from trizone.triggers import Triggers
 
 __all__ = ["Cluster"]
@@ -211,8 +212,34 @@ class Cluster:
             raise ValueError(f'the switch is "on", "off" or "default", not {switch!r}')
         self._command(lambda: self._services.set_throttling(table, switch))
 
+    def deploy(
+        self,
+        template: str | os.PathLike[str],
+        name: str | None = None,
+        parameters: Mapping[str, object] | None = None,
+        *,
+        stage: str | None = None,
+        cdk_stack: str | None = None,
+        delete_items: bool = False,
+    ) -> DeployedStack:
+        """Create or update a stack in `region`, as `trizone stack deploy` does.
+
+        Raises ValueError if it fails, or would delete a table with items without `delete_items`.
+        """
+        from trizone.client.stacks import StackClient, StackSource
+        from trizone.templates.parameters import as_text
+
+        texts = {key: as_text(value) for key, value in (parameters or {}).items()}
+        with contextlib.closing(self._router_client()) as router:
+            client = StackClient(router)
+            try:
+                with client.planned(StackSource(Path(template), name, texts, stage, cdk_stack)) as plan:
+                    return client.apply(plan, delete_items=delete_items)
+            except RefusedError as error:
+                raise ValueError(str(error)) from None
+
     def reset(self) -> None:
-        """Start over without transaction tokens, faults, triggers or tables but the seed's. Clients stay valid."""
+        """Start over without tokens, faults, triggers, stacks or tables but the seed's. Clients stay valid."""
         self._command(self._replace_services)
         self._load_seed()
 

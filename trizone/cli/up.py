@@ -11,9 +11,10 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.cli.throttling import MODES
 from trizone.client.target import DATA_DEFAULT, add_target, local_directory
-from trizone.cluster.runtime.image import CONSOLE_VARIABLE, PORT_FILE, SEED_VARIABLE, is_image
+from trizone.cluster.runtime.image import CONSOLE_VARIABLE, PORT_FILE, SEED_VARIABLE, STACK_VARIABLE, is_image
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, byte_size, number_between, region_name
 from trizone.local.ports import ALL_ADDRESSES, HOST
@@ -56,6 +57,8 @@ def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
 def _add_options(up: Parser) -> None:
     up.add_argument("--console", action="store_true", help="also serve the web console, for this machine's browsers")
     add_console_port(up)
+    up.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template at each start; it keeps all items")
+    add_template_options(up)
     up.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables at the first start")
     up.add_argument("--append", action="store_true", help="let --seed write to tables that have items")
     up.add_argument(
@@ -162,6 +165,8 @@ def _add_environment(arguments: argparse.Namespace) -> None:
     arguments.console |= console == "on"
     if seed := os.environ.get(SEED_VARIABLE):
         arguments.seed = arguments.seed or Path(seed)
+    if stack := os.environ.get(STACK_VARIABLE):
+        arguments.stack = arguments.stack or Path(stack)
     values.pop("metrics_listen", None)  # the image sets it for containers that run a single process
     arguments.set = [*values.items(), *arguments.set]
 
@@ -196,6 +201,7 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         console=arguments.console or arguments.console_port is not None,
         console_port=arguments.console_port,
         container=arguments.command == "container",
+        stack=tuple(template_words(arguments)),
         seed=arguments.seed,
         append=arguments.append,
     )

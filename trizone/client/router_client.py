@@ -39,6 +39,7 @@ RETRIES_MAX: Final = 8
 STREAM_OPERATIONS: Final = ("ListStreams", "DescribeStream", "GetShardIterator", "GetRecords")
 _THROTTLED: Final = ("ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded")
 UNSIGNED: Final = ("MissingAuthenticationTokenException", "UnrecognizedClientException", "InvalidSignatureException")
+_FORM: Final = "application/x-www-form-urlencoded"
 _Result = TypeVar("_Result")
 ADVICE = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an admin's key and AWS_REGION to the cluster's region."
 
@@ -84,11 +85,17 @@ class RouterClient:
         """As `send`, for the REST-JSON API with this signing name."""
         return self._send(service, method, path, {"content-type": "application/json"}, request)
 
+    def send_form(self, service: str, form: bytes) -> bytes:
+        """As `send`, for the Query API with this signing name, which answers in XML."""
+        return self._send(
+            service, "POST", "/", {"content-type": _FORM, "amz-sdk-invocation-id": str(uuid.uuid4())}, form
+        )
+
     def _send(
-        self, service: str, method: str, path: str, headers: dict[str, str], request: Mapping[str, Any] | None
+        self, service: str, method: str, path: str, headers: dict[str, str], request: Mapping[str, Any] | bytes | None
     ) -> bytes:
         try:
-            body, retries = b"" if request is None else orjson.dumps(request), 0
+            body, retries = orjson.dumps(request) if isinstance(request, Mapping) else request or b"", 0
         except orjson.JSONEncodeError as error:
             raise validation(f"A name or value cannot be sent: {error}") from None
         while True:
@@ -227,7 +234,9 @@ class RouterClient:
         connection.request(method, path, body or None, headers | signed)
         response = connection.getresponse()
         status, content, self._cluster_tag = response.status, response.read(), response.getheader(CLUSTER_HEADER)
-        if status in (200, 202) and (not api or content.lstrip()[:1] in (b"{", b"")):
+        if status in (200, 202) and (
+            not api or content.lstrip()[:1] in (b"{", b"") or headers["content-type"] == _FORM
+        ):
             return content
         if status in (200, 202):
             raise validation(f"The server at {self.endpoint} does not answer as DynamoDB does")
@@ -251,6 +260,10 @@ def trusting(bundle: str) -> ssl.SSLContext:
 
 def error_in(status: int, content: bytes) -> ApiError:
     """The error that an answer stands for."""
+    if content.startswith(b"<ErrorResponse"):
+        from trizone.client.query_protocol import query_error
+
+        return query_error(status, content)
     try:
         error = orjson.loads(content)
         kind = error["__type"].rpartition("#")[2]

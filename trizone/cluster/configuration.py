@@ -11,7 +11,7 @@ from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from trizone.cluster.runtime.image import CONSOLE_VARIABLE, SEED_VARIABLE, START_VARIABLE
+from trizone.cluster.runtime.image import CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE, START_VARIABLE
 from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
 from trizone.cluster.settings import FORMS, S, Settings, SettingsError, check_settings
 
@@ -20,7 +20,7 @@ PARENT_VARIABLE = "TRIZONE_PARENT"
 """Set by the launcher for its children; no setting."""
 GATE_VARIABLE = "TRIZONE_GATE"
 """Set by the launcher for its routers: see `launcher.seed.EndpointGate`."""
-_NO_SETTINGS = (PARENT_VARIABLE, GATE_VARIABLE, START_VARIABLE, CONSOLE_VARIABLE, SEED_VARIABLE)
+_NO_SETTINGS = (PARENT_VARIABLE, GATE_VARIABLE, START_VARIABLE, CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE)
 
 _ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TCP|UDP)(_\w+)?)$")
 """Variables that Kubernetes and Docker set for other services, whose names may start with "trizone"."""

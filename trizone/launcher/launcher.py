@@ -181,8 +181,8 @@ class Launcher:
             seed.note_serving(directory.path)
         # Tools take an open port for a server that can create tables and has its data.
         is_new = options.container and not os.path.exists(directory.path / "nodes")
-        self._gate = seed.EndpointGate() if self._seed or is_new else None
-        self._seed_failed = False
+        self._gate = seed.EndpointGate() if self._seed or options.stack or is_new else None
+        self._unprepared = ""
         self._children = {member.name: self._child(member) for member in self._members}
         if self._console is not None:
             self._children["console"] = self._console_child(self._console)
@@ -302,10 +302,8 @@ class Launcher:
             failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
         if failures:
             raise CommandError(failures[0])
-        if self._seed_failed:
-            raise CommandError(
-                f"The seed {self._seed} was not loaded, so Trizone stopped; the next start tries again.", 1
-            )
+        if self._unprepared:
+            raise CommandError(f"{self._unprepared}, so Trizone stopped; the next start tries again.", 1)
         return 0
 
     def end(self) -> None:
@@ -349,7 +347,7 @@ class Launcher:
             ready.cancel()
             leaving_out.cancel()
         if self._gate and not self._stop.is_set():
-            steps = [asyncio.create_task(self._seed_and_open(self._gate)), asyncio.create_task(self._stop.wait())]
+            steps = [asyncio.create_task(self._prepare_and_open(self._gate)), asyncio.create_task(self._stop.wait())]
             done, pending = await asyncio.wait(steps, return_when=asyncio.FIRST_COMPLETED)
             for step in pending:
                 step.cancel()
@@ -357,15 +355,19 @@ class Launcher:
         if not self._stop.is_set():
             self.is_ready.set()
 
-    async def _seed_and_open(self, gate: seed.EndpointGate) -> None:
+    async def _prepare_and_open(self, gate: seed.EndpointGate) -> None:
         router = next(process for process in self._run.processes if process.role == "router")
-        if self._seed is not None:
-            own = f"http{'s' if router.https else ''}://{router.address}"
-            environment = self._client_environment() | {"AWS_REGION": self.region}
-            if not await seed.load(self._seed, self._directory.path, own, environment, append=self._options.append):
-                self._seed_failed = True
-                self._stop.set()
-                return
+        own, options = f"http{'s' if router.https else ''}://{router.address}", self._options
+        variables = self._client_environment() | {"AWS_REGION": self.region}
+        if options.stack and not await seed.deploy(options.stack, own, variables):
+            self._unprepared = f"The template {options.stack[0]} was not deployed"
+        elif self._seed and not await seed.load(
+            self._seed, self._directory.path, own, variables, append=options.append
+        ):
+            self._unprepared = f"The seed {self._seed} was not loaded"
+        if self._unprepared:
+            self._stop.set()
+            return
         gate.open()
         await wait_until_served(self.endpoint)
 

@@ -64,6 +64,8 @@ class UpOptions:
     console_port: int | None = None
     container: bool = False
     """Started by the image's own command, which may serve all addresses without authentication."""
+    stack: tuple[str, ...] = ()
+    """A template's path and options, as words of a command line."""
     seed: Path | None = None
     append: bool = False
 
@@ -79,6 +81,8 @@ def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
             raise CommandError(f"--set: {name} is a setting of a single process; {PER_PROCESS[name]}.")
     if options.console:
         check_installed()
+    if options.stack and not os.path.exists(options.stack[0]):
+        raise CommandError(f"The template {options.stack[0]} does not exist.")
     if is_due(options.seed, folders[0]) and not os.path.exists(options.seed or ""):
         raise CommandError(f"The seed {options.seed} does not exist.")
     _check_encoding(options, folders)

@@ -65,7 +65,7 @@ def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found
     console_port = options.console_port and options.console_port + list(found).index(name)
     options = replace(options, region=name, console_port=console_port)
     if name != next(iter(found)):
-        options = replace(options, seed=None)
+        options = replace(options, seed=None, stack=())
     if options.ephemeral:
         options = options.with_temporary_key(path / f"{name}.key")
     return Launcher(directory, found_or_founded(directory, options), options, holder, plan_of(name, found))

@@ -1,11 +1,11 @@
-"""`trizone up --seed`: runs the loader as a child, and keeps the endpoint closed until the cluster is complete."""
+"""`trizone up --stack` and `--seed`: runs their children, and keeps the endpoint closed until they are done."""
 
 from __future__ import annotations
 
 import asyncio
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from trizone.cluster.configuration import PARENT_VARIABLE
@@ -44,9 +44,17 @@ def note_serving(data: Path) -> None:
 
 async def load(seed: Path, data: Path, endpoint: str, environment: Mapping[str, str], *, append: bool) -> bool:
     """Whether the seed was loaded. The loader explains a failure on standard error."""
-    arguments = [str(seed), str(data), endpoint, "append" if append else ""]
+    return await _run("table_loading", [str(seed), str(data), endpoint, "append" if append else ""], environment)
+
+
+async def deploy(stack: Sequence[str], endpoint: str, environment: Mapping[str, str]) -> bool:
+    """As `load`, for a template's path and options."""
+    return await _run("stacks", [endpoint, *stack], environment)
+
+
+async def _run(module: str, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
     loader = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", "trizone.cli.table_loading", *arguments),
+        *(sys.executable, "-P", "-m", f"trizone.cli.{module}", *arguments),
         env={**os.environ, **environment, PARENT_VARIABLE: str(os.getpid())},
     )
     try:

@@ -12,9 +12,12 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 
 SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": "create"}
 """What other tools call our commands."""
-SHARED_OPTIONS = ("--config", "--endpoint", "--endpoint-url", "--seed", "--append")
+SHARED_OPTIONS = (
+    *("--config", "--endpoint", "--endpoint-url", "--seed", "--append"),
+    *("--stack", "--stage", "--parameter"),
+)
 """Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
-FIRST_OPTIONS = ("--credentials", "--data", "--help", "--port", "--tls")
+FIRST_OPTIONS = ("--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
 """The first release let one letter stand for each, so they win over later options."""
 
 

@@ -137,8 +137,9 @@ async def get_template_summary(request: StackRequest) -> Body:
     if stored == "":
         raise validation(f"The stack {request.name} has no template in its current state.")
     _, document = await request.document(stored or "")
+    place = {"Region": request.context.region, "AccountId": request.context.account_id}  # for Serverless's variables
     try:
-        return await aside(lambda: _template_summary(document))
+        return await aside(lambda: _template_summary(document)) | place
     except TemplateError as error:
         raise template_error(error, StackInput()) from None
 

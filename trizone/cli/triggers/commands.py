@@ -8,6 +8,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from trizone.cli.stacks.commands import add_template_options
 from trizone.client.target import add_target, parse_endpoint
 from trizone.local.arguments import Parser, number_between
 
@@ -65,8 +66,9 @@ def add_trigger_commands(commands: argparse._SubParsersAction[Parser]) -> None:
 
 def _add_run(run: argparse.ArgumentParser) -> None:
     add = run.add_argument
-    add("table", metavar="TABLE")
-    add("--handler", required=True, metavar="FILE.FUNCTION", help="such as app.handler or src/index.handler")
+    add("table", nargs="?", metavar="TABLE")
+    add("--handler", metavar="FILE.FUNCTION", help="such as app.handler or src/index.handler")
+    add("--stack", type=Path, metavar="FILE", help="or: run the handlers of this deployed template")
     add("--folder", type=Path, default=Path(), metavar="DIR", help="the folder of the code (the current one)")
     add("--runtime", choices=("python", "node"), help="default: that of the file")
     add("--interpreter", metavar="PROGRAM", help="default: node, or the Python of DIR/.venv, $VIRTUAL_ENV or Trizone")
@@ -83,6 +85,7 @@ def _add_run(run: argparse.ArgumentParser) -> None:
     which.add_argument("--mapping", metavar="UUID", help="or: serve this existing one")
     for flag, options in _MAPPING_OPTIONS.items():
         mapping.add_argument(flag, default=argparse.SUPPRESS, **options)
+    add_template_options(run)
     add_target(run)
     _set_action(run, "run", "run")
 

@@ -22,10 +22,16 @@ DETAILS_MAX: Final = 100
 
 
 class Display:
-    """The `HandlerObserver` of one handler. `closed` is called if nobody reads the output any more."""
+    """The `HandlerObserver` of one handler. `closed` is called if nobody reads the output any more.
 
-    def __init__(self, closed: Callable[[], None], *, events: bool = False, quiet: bool = False) -> None:
+    A `label` starts every line.
+    """
+
+    def __init__(
+        self, closed: Callable[[], None], label: str = "", *, events: bool = False, quiet: bool = False
+    ) -> None:
         self._closed, self._events, self._quiet = closed, events, quiet
+        self._prefix = f"[{label}] " if label else ""
         self._numbers = count(1)
         self._load_error = ""
         self._error = ""
@@ -76,7 +82,7 @@ class Display:
             self.say(f"{name} returned after {took}" + ("" if text in ("", "null") else f": {_cut(text)}"))
 
     def _print(self, lines: Iterable[str]) -> None:
-        text = "\n".join(printable(line.expandtabs(4).replace("\xa0", " ")) for line in lines)
+        text = "\n".join(printable(self._prefix + line.expandtabs(4).replace("\xa0", " ")) for line in lines)
         try:
             try:
                 print(text, flush=True)

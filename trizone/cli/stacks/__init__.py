@@ -1,0 +1,1 @@
+"""`trizone stack`, and the deployment of `trizone up --stack`."""

@@ -1,0 +1,52 @@
+"""The deployment of `trizone up --stack`: python -m trizone.cli.stacks ENDPOINT FILE [the template's options]."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import signal
+import sys
+from functools import partial
+from pathlib import Path
+
+from trizone.cli.stacks.actions import say, show_end, show_plan, source_of
+from trizone.cli.stacks.commands import DELETE_ITEMS, add_template_options, template_words
+from trizone.client.router_client import RouterClient
+from trizone.client.stacks import ItemsAtRiskError, StackClient
+from trizone.client.target import parse_endpoint
+from trizone.errors import ClientError
+from trizone.launcher.parent import die_with_parent
+from trizone.local.terminal import printable
+
+
+def _deploy(arguments: argparse.Namespace) -> None:
+    report = partial(say, file=sys.stderr)
+    client = StackClient(RouterClient(arguments.endpoint), report)
+    with client.planned(source_of(arguments)) as proposed:
+        if not proposed.is_empty:
+            show_plan(proposed, report)
+        stack = client.apply(proposed, delete_items=False)
+    show_end(proposed, stack, report)
+    for logical_id, name in stack.tables.items():
+        report(f"  {logical_id} is the table {name}")
+
+
+if __name__ == "__main__":
+    die_with_parent()
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the launcher ends it
+    parser = argparse.ArgumentParser()
+    parser.add_argument("endpoint", type=parse_endpoint)
+    parser.add_argument("stack", type=Path)
+    add_template_options(parser)
+    given = parser.parse_args()
+    try:
+        _deploy(given)
+    except ItemsAtRiskError as error:
+        values = ", with your parameters," if given.parameter else ""  # which may be secret
+        given.parameter = []
+        command = shlex.join(["trizone", "stack", "deploy", *template_words(given), DELETE_ITEMS])
+        sys.exit(
+            printable(f"{error} Nothing was changed. To go ahead, start without the stack and run{values} {command}")
+        )
+    except ClientError as error:
+        sys.exit(str(error))

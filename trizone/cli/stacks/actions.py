@@ -1,0 +1,175 @@
+"""What `trizone stack` does and prints. No text of a template can steer the terminal or a shell."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import shlex
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import asdict
+from functools import partial
+from itertools import chain, count
+from typing import TextIO
+
+from trizone.cli.stacks.commands import DELETE_ITEMS
+from trizone.client import connect
+from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
+from trizone.client.target import locate
+from trizone.errors import CommandError
+from trizone.local.terminal import counted, print_table, printable
+from trizone.stacks import DeployedStack
+
+
+def deploy(arguments: argparse.Namespace) -> int:
+    """With --json or --env, standard output gets only the result."""
+    report = partial(say, file=sys.stderr if arguments.json or arguments.env else sys.stdout)
+    client = _client(arguments, report)
+    with client.planned(source_of(arguments)) as proposed:
+        show_plan(proposed, report)
+        proposed.check()
+        if proposed.loss and not arguments.delete_items:
+            _confirm(proposed.loss)
+        with _advice():
+            stack = client.apply(proposed, delete_items=arguments.delete_items or bool(proposed.loss))
+    show_end(proposed, stack, report)
+    if arguments.json:
+        print(json.dumps(asdict(stack), indent=2))
+    elif arguments.env:
+        for name, value in variables_of(stack).items():
+            line = f"export {name}={shlex.quote(value)}"
+            print(printable(line) if sys.stdout.isatty() else line)
+    else:
+        for title, values in (("table", stack.tables), ("output", stack.outputs)):
+            if values:
+                print()
+                print_table((title, "name" if title == "table" else "value"), values.items())
+    return 0
+
+
+def plan(arguments: argparse.Namespace) -> int:
+    """It fails if the deployment would."""
+    with _client(arguments, partial(say, file=sys.stderr)).planned(source_of(arguments)) as proposed:
+        if arguments.json:
+            shown = {name: asdict(proposed)[name] for name in ("name", "changes", "skipped", "warnings")}
+            print(json.dumps(shown | {"changed": not proposed.is_empty}, indent=2))
+        else:
+            show_plan(proposed, say)
+        proposed.check()
+    return 0
+
+
+def list_stacks(arguments: argparse.Namespace) -> int:
+    """All but deleted ones."""
+    stacks = [
+        {
+            "name": each["StackName"],
+            "status": each["StackStatus"],
+            "updated": each.get("LastUpdatedTime") or each["CreationTime"],
+            "reason": each.get("StackStatusReason", ""),
+            "outputs": {output["OutputKey"]: output["OutputValue"] for output in each.get("Outputs") or ()},
+        }
+        for each in _client(arguments, say).listed()
+    ]
+    if arguments.json:
+        print(json.dumps(stacks, indent=2))
+    elif stacks:
+        rows = ((each["name"], each["status"], f"{each['updated'][:19]}Z", each["reason"]) for each in stacks)
+        print_table(("stack", "status", "updated", "reason"), rows)
+    else:
+        say("There are no stacks.")
+    return 0
+
+
+def delete(arguments: argparse.Namespace) -> int:
+    """As on AWS, a missing stack is no error."""
+    client, name = _client(arguments, say), arguments.stack_name or arguments.name or ""
+    with _advice():
+        try:
+            existed = client.delete(name, delete_items=arguments.delete_items)
+        except ItemsAtRiskError as error:
+            _confirm(f"{error} Deleting the stack loses the items of all tables that it does not retain.")
+            existed = client.delete(name, delete_items=True)
+    say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
+    return 0
+
+
+def source_of(arguments: argparse.Namespace) -> StackSource:
+    """From the options of `add_template_options`."""
+    return StackSource(arguments.stack, arguments.name, dict(arguments.parameter), arguments.stage, arguments.cdk_stack)
+
+
+def say(text: str, file: TextIO | None = None) -> None:
+    """Print one line at once."""
+    print(printable(text), file=file, flush=True)
+
+
+def show_plan(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
+    """Changes, skipped resources and warnings."""
+    changes, skipped = proposed.changes, proposed.skipped
+    report(f"Plan for the stack {proposed.name}: {counted(len(changes), 'change') if changes else 'no changes'}.")
+    rows = [(each.action, each.logical_id, each.type, _details(each)) for each in changes]
+    rows += [("skip", name, kind, "") for name, kind in skipped.items()]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        report("  ".join(("", *map(str.ljust, row, widths))).rstrip())
+    for warning in proposed.warnings:
+        report(f"Warning: {warning}")
+
+
+def show_end(proposed: ProposedChanges, stack: DeployedStack, report: Callable[[str], None]) -> None:
+    """What the plan could not know."""
+    for warning in stack.warnings[len(proposed.warnings) :]:
+        report(f"Warning: {warning}")
+    report(f"The stack {stack.name} is {'deployed' if stack.changed else 'up to date'}.")
+
+
+def variables_of(stack: DeployedStack) -> dict[str, str]:
+    """The prefixes keep a template from setting a variable such as PATH."""
+    variables: dict[str, str] = {}
+    for prefix, values in (("TABLE", stack.tables), ("OUTPUT", stack.outputs)):
+        for key, value in sorted(values.items()):
+            name = f"{prefix}_" + re.sub("[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])", "_", key).upper()
+            names = chain([name], (f"{name}_{number}" for number in count(2)))
+            variables[next(each for each in names if each not in variables)] = value
+    return variables
+
+
+def _details(change: PlannedChange) -> str:
+    table = "the old table" if change.action == "replace" else "it"
+    items = {True: "with its items", False: "while empty", None: "with any items"}[change.has_items]
+    notes = (
+        change.physical_id if change.type.endswith("Table") else "",
+        ", ".join(change.properties),
+        f"{table} is deleted {items}" if change.deletes_table else "",
+        f"{table} is retained" if change.retains else "",
+        "would fail" if change.error else "",
+    )
+    return "; ".join(filter(None, notes))
+
+
+def _confirm(loss: str) -> None:
+    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+        raise CommandError(f"{loss} Nothing was changed; add {DELETE_ITEMS} to go ahead.", code=1)
+    print(f"{loss}\nType yes to go ahead: ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.buffer.readline().strip().lower() not in (b"y", b"yes"):
+        raise CommandError("Nothing was changed.", code=1)
+
+
+@contextmanager
+def _advice() -> Iterator[None]:
+    try:
+        yield
+    except ItemsAtRiskError as error:
+        raise CommandError(f"{error} Nothing was changed; add {DELETE_ITEMS} to go ahead.", code=1) from None
+    except KeyboardInterrupt:
+        say("The cluster finishes what it has begun; run the command again to see the result.", sys.stderr)
+        raise
+
+
+def _client(arguments: argparse.Namespace, report: Callable[[str], None]) -> StackClient:
+    router = connect(locate(arguments)).router
+    router.probe()
+    return StackClient(router, report)

@@ -1,0 +1,66 @@
+"""The options of `trizone stack deploy`, `plan`, `list` and `delete`, and those that other commands share."""
+
+from __future__ import annotations
+
+import argparse
+from importlib import import_module
+from pathlib import Path
+from typing import Final
+
+from trizone.client.target import add_target, parse_endpoint
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser
+
+FILE_HELP: Final = "a CloudFormation or SAM template, serverless.yml, cdk.out, or a folder with one of them"
+DELETE_ITEMS: Final = "--delete-items"
+
+
+def add_stack_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add the commands to the command line."""
+    stack = commands.add_parser("stack", help="create tables from CloudFormation, SAM, CDK and Serverless templates")
+    actions = stack.add_subparsers(required=True, metavar="ACTION")
+    deploy = actions.add_parser("deploy", help="show what a template changes, and apply it")
+    plan = actions.add_parser("plan", help="only show what a template changes")
+    list_ = actions.add_parser("list", help="show all stacks")
+    delete = actions.add_parser("delete", help="delete a stack, and the tables that it does not retain")
+    for each in (deploy, plan):
+        each.add_argument("stack", type=Path, metavar="FILE", help=FILE_HELP)
+        add_template_options(each)
+    which = delete.add_mutually_exclusive_group(required=True)
+    which.add_argument("stack_name", nargs="?", metavar="NAME")
+    which.add_argument("--name", help="the same as NAME")
+    for each in (deploy, delete):
+        each.add_argument(DELETE_ITEMS, action="store_true", help="do not ask before deleting a table with items")
+    formats = deploy.add_mutually_exclusive_group()
+    formats.add_argument("--env", action="store_true", help="print table names and outputs as variables for a shell")
+    for options in (formats, plan, list_):
+        options.add_argument("--json", action="store_true", help="print JSON")
+    for each, name in ((deploy, "deploy"), (plan, "plan"), (list_, "list_stacks"), (delete, "delete")):
+        add_target(each, url=parse_endpoint if each is list_ else None)
+        each.set_defaults(run=lambda given, name=name: getattr(import_module(f"{__package__}.actions"), name)(given))
+
+
+def add_template_options(command: argparse.ArgumentParser) -> None:
+    """What a user says about the template in the argument `stack`."""
+    add = command.add_argument_group("the template").add_argument
+    add("--name", help="of the stack (from the template, or else its file's name)")
+    add("--parameter", type=_parameter, action="append", default=[], metavar="KEY=VALUE", help="may be repeated")
+    add("--stage", help="of a Serverless service (its own, or dev)")
+    add("--cdk-stack", metavar="ID", help="which of several stacks in cdk.out")
+
+
+def template_words(arguments: argparse.Namespace) -> list[str]:
+    """The template and its options, for another command line; none without a template. Raises CommandError."""
+    options = [("--name", arguments.name), ("--stage", arguments.stage), ("--cdk-stack", arguments.cdk_stack)]
+    options += [("--parameter", f"{key}={value}") for key, value in arguments.parameter]
+    words = [f"{option}={value}" for option, value in options if value is not None]
+    if words and arguments.stack is None:
+        raise CommandError(f"{words[0].partition('=')[0]} needs --stack.")
+    return [str(arguments.stack.absolute()), *words] if arguments.stack else []
+
+
+def _parameter(text: str) -> tuple[str, str]:
+    key, separator, value = text.partition("=")
+    if not key or not separator:
+        raise argparse.ArgumentTypeError("a parameter has the form KEY=VALUE")
+    return key, value

@@ -1,0 +1,112 @@
+"""Finds the handlers of a deployed template, for `trizone trigger run --stack`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from trizone.cli.stacks.actions import say, source_of
+from trizone.cli.triggers.follower import Subscription
+from trizone.client.mappings import MappingClient
+from trizone.client.router_client import RouterClient, client_error
+from trizone.client.stacks import MASK, REVIEW, StackClient
+from trizone.dynamo.errors import ApiError
+from trizone.errors import CommandError, SetupError
+from trizone.handlers.attachment import function_of, stream_of, table_of
+from trizone.handlers.definition import SUFFIXES, Handler, find_handler
+from trizone.local.terminal import printable
+from trizone.templates import kinds
+from trizone.templates.files.functions import TemplateHandler, handlers
+from trizone.templates.stack import PENDING, StackScope, StackTemplate, TemplateError
+
+
+def stack_triggers(
+    arguments: argparse.Namespace, router: RouterClient, scratch: Path
+) -> list[tuple[Handler, Subscription, str]]:
+    """Each with its function's logical id. Says what cannot run. Inline code is written to `scratch`."""
+    try:
+        found = list(_DeployedTemplate(arguments, router).triggers(scratch))
+    except TemplateError as error:
+        raise CommandError(printable(str(error)), code=1) from None
+    except ApiError as error:
+        raise client_error(error) from None
+    if not found:
+        which = f" of the function {arguments.function}" if arguments.function else ""
+        raise CommandError(printable(f"The stack has no trigger{which} whose handler can run here."), code=1)
+    return found
+
+
+class _DeployedTemplate:
+    def __init__(self, arguments: argparse.Namespace, router: RouterClient) -> None:
+        self._arguments, self._router, client = arguments, router, StackClient(router)
+        self._loaded = client.load(source_of(arguments))
+        name = arguments.name or self._loaded.name
+        if (stack := client.find(name)) is None or stack["StackStatus"] == REVIEW:
+            advice = "deploy it with trizone stack deploy, or give its --name"
+            raise CommandError(printable(f"There is no stack {name}; {advice}."), code=1)
+        self._resources = client.resources(name)
+        self._scope = StackScope(name, *stack["StackId"].split(":")[3:5], stack["StackId"])
+        values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
+        parameters = {key: value for key, value in values.items() if value != MASK} | dict(self._loaded.parameters)
+        exports = cache(client.exports)
+        self._template = StackTemplate(self._loaded.document, self._scope, parameters, lambda key: exports().get(key))
+
+    def triggers(self, scratch: Path) -> Iterator[tuple[Handler, Subscription, str]]:
+        functions, notes = handlers(self._loaded, self._template, cache(self._attribute))
+        skipped = (each for each in self._template.skipped if each.type == kinds.MAPPING)
+        for note in (*notes, *(f"The trigger {each.logical_id} is not deployed: {each.note}" for each in skipped)):
+            say(note)
+        mappings = {each["UUID"]: each for each in MappingClient(self._router).listed()}
+        for number, function in enumerate(functions):
+            if self._arguments.function not in (None, function.logical_id, function.function_name):
+                continue
+            try:
+                handler = self._handler(function, scratch / str(number))
+            except SetupError as error:
+                say(f"The function {function.logical_id} is not run. {error}")
+                continue
+            for trigger in function.triggers:
+                if mapping := mappings.get(self._resources.get(trigger, {}).get("PhysicalResourceId")):
+                    yield handler, self._subscription(mapping), function.logical_id
+                else:
+                    say(f"The trigger {trigger} is not deployed; deploy the template again.")
+
+    def _handler(self, function: TemplateHandler, scratch: Path) -> Handler:
+        folder = function.folder
+        if function.inline_code is not None:
+            (folder := scratch).mkdir()
+            (folder / f"index{SUFFIXES[function.runtime][0]}").write_text(function.inline_code, "utf-8", "replace")
+        if wrong := [name for name, value in function.environment.items() if "=" in name or "\0" in name + value]:
+            raise SetupError(f"No process can have its variable {wrong[0]}.")
+        handler = find_handler(function.handler, folder, function.runtime, self._arguments.interpreter)
+        if handler.file is None and function.runtime == "python" and not any(handler.folder.glob("*.py")):
+            raise SetupError(f"{handler.folder} has no code for the handler {function.handler}.")
+        return replace(handler, timeout_s=function.timeout_s, variables=function.environment)
+
+    def _subscription(self, mapping: dict[str, Any]) -> Subscription:
+        """One that names no mapping follows the table to its next stream, as after another deployment."""
+        table = table_of(mapping)
+        is_current = self._stream(table) == mapping["EventSourceArn"]
+        return Subscription(table, function_of(mapping), {}, None if is_current else mapping["UUID"])
+
+    def _attribute(self, logical_id: str, name: str) -> Any:
+        if (resource := self._resources.get(logical_id)) is None:
+            return PENDING
+        physical = resource["PhysicalResourceId"]
+        if resource["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE) and name in ("Arn", "StreamArn"):
+            return (
+                self._scope.arn("dynamodb", f"table/{physical}") if name == "Arn" else self._stream(physical) or PENDING
+            )
+        return physical if name in ("Ref", "Id") else PENDING
+
+    def _stream(self, table: str) -> str:
+        try:
+            return stream_of(self._router, table)
+        except ApiError as error:
+            if error.type != "ResourceNotFoundException":
+                raise
+            return ""

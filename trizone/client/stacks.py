@@ -1,0 +1,355 @@
+"""Deploys a template's files through CloudFormation's API: load, plan with a change set, apply."""
+
+from __future__ import annotations
+
+import os
+import threading
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future, wait
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+import orjson
+
+from trizone.client.query_protocol import form_of, result_in
+from trizone.client.router_client import ADVICE, RouterClient, client_error
+from trizone.dynamo.errors import ApiError
+from trizone.errors import RefusedError
+from trizone.local.terminal import printable
+from trizone.stacks import DeployedStack
+from trizone.templates import kinds
+from trizone.templates.errors import TemplateError
+from trizone.templates.files.loading import LoadedTemplate, LoadOptions, load
+from trizone.templates.parameters import declared_parameters
+
+Members: TypeAlias = dict[str, Any]
+
+REVIEW: Final = "REVIEW_IN_PROGRESS"
+MASK: Final = "****"
+POLL_S: Final = 0.25
+_UNSIGNED: Final = ("MissingAuthenticationToken", "InvalidClientTokenId", "SignatureDoesNotMatch")
+_ANY_TEMPLATE: Final = '{"Resources": {"Any": {"Type": "AWS::CloudFormation::WaitConditionHandle"}}}'
+
+
+class ItemsAtRiskError(RefusedError):
+    """The request would delete items, and has changed nothing."""
+
+
+@dataclass(frozen=True)
+class StackSource:
+    """A template's path, and what the user says about it. Without a `name`, the template suggests one."""
+
+    path: Path
+    name: str | None = None
+    parameters: Mapping[str, str] = field(default_factory=dict)
+    stage: str | None = None
+    cdk_stack: str | None = None
+
+
+@dataclass(frozen=True)
+class PlannedChange:
+    """`action` is create, update, replace or delete. `has_items` is None if the caller may not know."""
+
+    action: str
+    logical_id: str
+    type: str
+    physical_id: str
+    properties: list[str]
+    retains: bool
+    deletes_table: bool
+    has_items: bool | None
+    error: str
+
+
+@dataclass(frozen=True)
+class ProposedChanges:
+    """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ."""
+
+    name: str
+    stack_id: str
+    id: str
+    is_empty: bool
+    changes: list[PlannedChange]
+    skipped: dict[str, str]
+    warnings: list[str]
+
+    def check(self) -> None:
+        """Raises RefusedError if applying it must fail."""
+        if errors := [printable(each.error) for each in self.changes if each.error]:
+            raise RefusedError("\n".join(errors))
+
+    @property
+    def loss(self) -> str:
+        """A sentence on the tables that it deletes, or "" if none of them can have items."""
+        doomed = [each for each in self.changes if each.deletes_table]
+        if all(each.has_items is False for each in doomed):
+            return ""
+        states = {True: "has items", False: "is empty now", None: "may have items"}
+        tables = (f"{each.physical_id} ({each.logical_id}), which {states[each.has_items]}" for each in doomed)
+        return printable(f"This deletes the table {', and the table '.join(tables)}.")
+
+
+class StackClient:
+    """All methods raise ClientError. `report` gets a printable line for each step of an operation."""
+
+    def __init__(self, router: RouterClient, report: Callable[[str], None] = lambda _: None) -> None:
+        self._router, self._report = router, report
+
+    def load(self, source: StackSource) -> LoadedTemplate:
+        """Serverless's variables get the cluster's region and account, and this process's environment."""
+        place: Members = {}
+        with _sentences():
+            try:
+                place = self._call("GetTemplateSummary", TemplateBody=_ANY_TEMPLATE)
+            except ApiError as error:
+                if error.type != "AccessDenied":  # a user may be limited to some stacks
+                    raise
+            account = place.get("AccountId", LoadOptions.account_id)
+            region, parameters = place.get("Region"), source.parameters
+            return load(
+                source.path, LoadOptions(source.cdk_stack, source.stage, region, account, parameters, os.environ)
+            )
+
+    @contextmanager
+    def planned(self, source: StackSource) -> Iterator[ProposedChanges]:
+        """Unless it is applied inside the block, the plan leaves nothing behind."""
+        loaded = self.load(source)
+        name = source.name or loaded.name
+        with _sentences(loaded):
+            before = self._deployable(name)
+            is_new = before is None or before["StackStatus"] == REVIEW
+            kept = [] if before is None or is_new else self._kept_parameters(before, loaded)
+            parameters = [{"ParameterKey": key, "ParameterValue": value} for key, value in loaded.parameters.items()]
+            made = self._call(
+                "CreateChangeSet",
+                StackName=name,
+                ChangeSetName=f"trizone-{uuid.uuid4()}",
+                ChangeSetType="CREATE" if is_new else "UPDATE",
+                TemplateBody=loaded.body,
+                Parameters=[*parameters, *({"ParameterKey": key, "UsePreviousValue": True} for key in kept)],
+            )
+        try:
+            with _sentences():
+                described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
+            yield _proposal(described, loaded, kept)
+        finally:
+            with suppress(ApiError):
+                self._discard(made["StackId"], made["Id"], made_stack=before is None)
+
+    def apply(self, plan: ProposedChanges, *, delete_items: bool) -> DeployedStack:
+        """Without `delete_items`, the router also spares a table whose items arrived after the plan."""
+        plan.check()
+        if plan.loss and not delete_items:
+            raise ItemsAtRiskError(plan.loss)
+        with _sentences():
+            if plan.is_empty:
+                stack = self._settled(plan.stack_id)
+            else:
+                options = {"KeepItems": not delete_items, "RetainExceptOnCreate": True}
+                stack = self._run("ExecuteChangeSet", plan.stack_id, ChangeSetName=plan.id, **options)
+                _check_status(stack, "CREATE_COMPLETE", "UPDATE_COMPLETE")
+            left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
+            resources = self.resources(plan.stack_id)
+        tables = {
+            name: each["PhysicalResourceId"]
+            for name, each in resources.items()
+            if each["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE)
+        }
+        outputs = {each["OutputKey"]: each["OutputValue"] for each in stack.get("Outputs") or ()}
+        return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *left], not plan.is_empty)
+
+    def delete(self, name: str, *, delete_items: bool) -> bool:
+        """False if there is no such stack."""
+        with _sentences():
+            if (stack := self._settled_or_none(name)) is None:
+                return False
+            _check_status(self._run("DeleteStack", stack["StackId"], KeepItems=not delete_items), "DELETE_COMPLETE")
+            return True
+
+    def find(self, name: str) -> Members | None:
+        """The stack's description."""
+        with _sentences():
+            return self._find(name)
+
+    def listed(self) -> list[Members]:
+        """The descriptions of all stacks."""
+        with _sentences():
+            return list(self._paged("DescribeStacks", "Stacks"))
+
+    def resources(self, stack: str) -> dict[str, Members]:
+        """By logical id."""
+        with _sentences():
+            found = self._call("DescribeStackResources", StackName=stack).get("StackResources") or ()
+        return {each["LogicalResourceId"]: each for each in found}
+
+    def exports(self) -> dict[str, str]:
+        """The values of all stacks' exports, by name."""
+        with _sentences():
+            return {each["Name"]: each["Value"] for each in self._paged("ListExports", "Exports")}
+
+    def _deployable(self, name: str) -> Members | None:
+        """A creation that was rolled back leaves an empty stack, which can only be deleted."""
+        stack = self._settled_or_none(name)
+        if stack is not None and stack["StackStatus"] == "ROLLBACK_FAILED":
+            raise RefusedError(f"The stack {name} could be neither created nor rolled back; delete it first.")
+        if stack is not None and stack["StackStatus"] == "ROLLBACK_COMPLETE":
+            self._call("DeleteStack", StackName=stack["StackId"], KeepItems=True)
+            return self._settled_or_none(name)
+        return stack
+
+    def _kept_parameters(self, stack: Members, loaded: LoadedTemplate) -> list[str]:
+        """Those that an earlier deployment was given. The others follow the template's defaults."""
+        declared = declared_parameters(loaded.document)
+        values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
+        if not (omitted := [key for key in declared if key in values and key not in loaded.parameters]):
+            return []
+        before = self._call("GetTemplateSummary", StackName=stack["StackId"]).get("Parameters") or ()
+        defaults = {each["ParameterKey"]: each.get("DefaultValue") for each in before}
+        return [key for key in omitted if values[key] == MASK or values[key] != defaults.get(key)]
+
+    def _discard(self, stack_id: str, change_set: str, *, made_stack: bool) -> None:
+        stack = self._find(stack_id)
+        if stack is None or stack.get("ChangeSetId") == change_set:
+            return
+        self._call("DeleteChangeSet", ChangeSetName=change_set)
+        is_unused = made_stack and not self._call("ListChangeSets", StackName=stack_id).get("Summaries")
+        if is_unused and (self._find(stack_id) or {}).get("StackStatus") == REVIEW:
+            self._call("DeleteStack", StackName=stack_id, KeepItems=True)
+
+    def _run(self, action: str, stack_id: str, **members: Any) -> Members:
+        """The stack after an operation. A router holds back its answer, so the events are read meanwhile."""
+        token, seen, answer = str(uuid.uuid4()), set[str](), Future[object]()
+
+        def send() -> None:
+            try:
+                answer.set_result(self._call(action, StackName=stack_id, ClientRequestToken=token, **members))
+            except Exception as error:
+                answer.set_exception(error)
+
+        threading.Thread(target=send, daemon=True).start()
+        while not wait([answer], POLL_S).done:
+            self._report_events(stack_id, token, seen)
+        answer.result()
+        stack = self._settled(stack_id, lambda: self._report_events(stack_id, token, seen))
+        self._report_events(stack_id, token, seen)
+        return stack
+
+    def _report_events(self, stack_id: str, token: str, seen: set[str]) -> None:
+        new = []
+        with suppress(ApiError):  # the result does not depend on them
+            for event in self._paged("DescribeStackEvents", "StackEvents", StackName=stack_id):
+                if event["EventId"] in seen or event.get("ClientRequestToken") != token:
+                    break
+                new.append(event)
+        for event in reversed(new):
+            seen.add(event["EventId"])
+            status, reason = event["ResourceStatus"], event.get("ResourceStatusReason")
+            if event["PhysicalResourceId"] != stack_id or "ROLLBACK" in status:
+                line = f"  {event['LogicalResourceId']}: {status.lower().replace('_', ' ')}"
+                self._report(printable(f"{line}: {reason}" if reason and status.endswith("FAILED") else line))
+
+    def _settled_or_none(self, name: str) -> Members | None:
+        stack = self._find(name)
+        if stack is not None and _is_busy(stack):
+            self._report(f"Waiting for an earlier operation on the stack {stack['StackName']}.")
+            stack = self._settled(stack["StackId"])
+        return None if stack is None or stack["StackStatus"] == "DELETE_COMPLETE" else stack
+
+    def _settled(self, stack_id: str, waiting: Callable[[], None] = lambda: None) -> Members:
+        """The operation of a router that has stopped ends with its lease."""
+        while (stack := self._find(stack_id)) is not None and _is_busy(stack):
+            waiting()
+            self._router.pause(POLL_S)
+        return stack or {"StackName": stack_id.split("/")[1], "StackStatus": "DELETE_COMPLETE"}
+
+    def _find(self, name: str) -> Members | None:
+        try:
+            return dict(self._call("DescribeStacks", StackName=name)["Stacks"][0])
+        except ApiError as error:
+            if error.type == "ValidationError" and error.message.endswith(" does not exist"):
+                return None
+            raise
+
+    def _paged(self, action: str, member: str, **members: Any) -> Iterator[Members]:
+        while True:
+            page = self._call(action, **members)
+            yield from page.get(member) or ()
+            if not (token := page.get("NextToken")):
+                return
+            members["NextToken"] = token
+
+    def _call(self, action: str, **members: Any) -> Members:
+        return result_in(action, self._router.send_form("cloudformation", form_of(action, members)))
+
+
+def _is_busy(stack: Members) -> bool:
+    return bool(stack["StackStatus"].endswith("_IN_PROGRESS") and stack["StackStatus"] != REVIEW)
+
+
+def _check_status(stack: Members, *wanted: str) -> None:
+    if (status := stack["StackStatus"]) not in wanted:
+        reason = stack.get("StackStatusReason", "")
+        raise RefusedError(printable(f"The stack {stack['StackName']} is in the state {status}. {reason}".strip()))
+
+
+@contextmanager
+def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
+    """Turns errors into ClientErrors, with their place in `loaded`."""
+    try:
+        yield
+    except TemplateError as error:
+        raise RefusedError(printable(str(loaded.document.locate(error) if loaded else error))) from None
+    except ApiError as error:
+        if loaded is not None and error.reasons and "Path" in error.reasons[0]:
+            raise RefusedError(printable(_located(error.reasons[0], loaded))) from None
+        if error.type == "TableHasItems":
+            raise ItemsAtRiskError(printable(error.message)) from None
+        if error.type in ("UnknownOperationException", "HttpError"):
+            raise RefusedError("The server is too old for stacks, or is not a Trizone router.") from None
+        raise client_error(error, f" {ADVICE}" if error.type in _UNSIGNED else "") from None
+
+
+def _located(error: Members, loaded: LoadedTemplate) -> str:
+    path = tuple(orjson.loads(error["Path"]))
+    return str(TemplateError(error["Reason"], path, *loaded.document.place(path)))
+
+
+def _proposal(described: Members, loaded: LoadedTemplate, kept: list[str]) -> ProposedChanges:
+    warnings = [*loaded.document.warnings]
+    warnings += [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
+    warnings += [f"The parameter {key} keeps its earlier value." for key in kept]
+    if loaded.region not in (None, region := described["StackId"].split(":")[3]):
+        warnings.append(f"The template is meant for {loaded.region}, and this cluster is {region}.")
+    return ProposedChanges(
+        described["StackName"],
+        described["StackId"],
+        described["ChangeSetId"],
+        described["Status"] == "FAILED",
+        [_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
+        {each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
+        warnings,
+    )
+
+
+def _repeats(warning: str) -> Callable[[str], bool]:
+    """The router finds some of the loader's warnings again, without the file."""
+    return lambda other: other.endswith(warning.partition(": ")[2] or warning)
+
+
+def _change(change: Members, loaded: LoadedTemplate) -> PlannedChange:
+    actions = {"Add": "create", "Remove": "delete", "Modify": "update"}
+    targets = [each["Target"] for each in change.get("Details") or ()]
+    return PlannedChange(
+        "replace" if change.get("Replacement") == "True" else actions[change["Action"]],
+        change["LogicalResourceId"],
+        change["ResourceType"],
+        change.get("PhysicalResourceId", ""),
+        [each.get("Name") or each["Attribute"] for each in targets],
+        change.get("PolicyAction", "").endswith("Retain"),
+        change.get("DeletesTable") == "true",
+        {"true": True, "false": False}.get(change.get("HasItems", "")),
+        _located(change["Error"], loaded) if change.get("Error") else "",
+    )
