@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -101,8 +102,12 @@ class StackDeployment:
         await self._run_stage(resource, 0)
 
     async def _run_stage(self, resource: StackResource, stage: int) -> None:
-        steps = self._operation.run_steps(resource, PROVIDERS[resource.type].steps(resource, stage))
-        await self._operation.attempt(resource, resource.status.partition("_")[0], steps)
+        operation, verb = self._operation, resource.status.partition("_")[0]
+        await operation.attempt(
+            resource, verb, operation.run_steps(resource, PROVIDERS[resource.type].steps(resource, stage))
+        )
+        if stage == 1:  # the replicas exist now
+            await operation.attempt(resource, verb, operation.replicas(resource).apply())
 
     def _settle(self, resource: StackResource) -> None:
         resource.is_created, resource.earlier = True, []
@@ -132,6 +137,7 @@ class StackDeployment:
     async def _roll_back(self) -> list[StackResource]:
         """The resources for which it failed."""
         made = [each for each in reversed(self._journal) if each.is_new]
+        actions: list[Callable[[], Awaitable[None]]]
         actions = [partial(self._unmake, each) for each in made if each.resource.type not in TABLE_TYPES]
         actions += [partial(self._restore, each) for each in self._journal if each.old or not each.is_new]
         actions += [
@@ -163,6 +169,8 @@ class StackDeployment:
             return
         if is_same(old, resource):
             wanted = (old.earlier or [old.definition])[0]
+            unprotecting = self._operation.replicas(resource).unprotect(kept=old.definition.get("Replicas", ()))
+            await self._operation.attempt(resource, "UPDATE", unprotecting)
             policies = {"deletion_policy": old.deletion_policy, "replace_policy": old.replace_policy}
             old = replace(redefined(resource, wanted), **policies)
         elif PROVIDERS[old.type].exists(old, self._calls.site()) or old.type in TABLE_TYPES:

@@ -17,6 +17,7 @@ from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError
 from trizone.router.stacks.calls import StackCalls
 from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource
+from trizone.router.stacks.other_replicas import OtherReplicas
 from trizone.router.stacks.planning import PROVIDERS, is_same, obsolete
 from trizone.router.stacks.provider import Step
 from trizone.router.stacks.store import StackStore
@@ -95,6 +96,10 @@ class StackOperation:
         for step in steps:
             await self.calls.run(step, resource, self.save)
 
+    def replicas(self, resource: StackResource) -> OtherReplicas:
+        """The resource's replicas in other regions; most have none."""
+        return OtherReplicas(resource, self.calls, self.save)
+
     async def check_deletable(self, resource: StackResource, *, is_own_work: bool = False) -> None:
         """Raises PropertyError. A table that `is_own_work` of this operation is not held by its protection."""
         if resource.type in TABLE_TYPES and (table := own_table(resource, self.calls.site())) is not None:
@@ -102,6 +107,8 @@ class StackOperation:
                 raise PropertyError(PROTECTED)
             if self._keeps_items and await self.calls.patiently(partial(self.calls.has_items, resource)):
                 raise HasItemsError(resource)
+        if not is_own_work and (regions := await self.replicas(resource).protected()):
+            raise PropertyError(f"{PROTECTED} It is protected in {', '.join(regions)}.")
 
     async def remove(self, resource: StackResource, *, retains: bool = False, is_own_work: bool = False) -> None:
         """Delete or retain a resource, and forget it. Raises as `attempt` does."""
@@ -111,9 +118,11 @@ class StackOperation:
             await self.check_deletable(resource, is_own_work=is_own_work)
             steps = list(PROVIDERS[resource.type].deletion(resource))
             if is_own_work and resource.type in TABLE_TYPES:
+                await self.replicas(resource).unprotect()
                 steps.insert(0, partial(unprotect, resource))
             await self.run_steps(resource, steps[:-1])
-            await self.check_deletable(resource)  # replicas may have taken long
+            if resource.type in TABLE_TYPES:
+                await self.check_deletable(resource)  # the removal of replicas may have taken long
             await self.run_steps(resource, steps[-1:])
 
         if retains:

@@ -41,14 +41,23 @@ class TargetProvider(Provider):
 
     def apply(self, resource: StackResource, site: Site) -> Requests:
         wanted = resource.definition
-        members = {name: wanted[name] for name in ("MinCapacity", "MaxCapacity")}
-        if resource.touches(lambda each: each.get("SuspendedState")):
+        is_missing, members = not self.exists(resource, site), {}
+        if is_missing or resource.touches(lambda each: (each["MinCapacity"], each["MaxCapacity"])):
+            members = {name: wanted[name] for name in ("MinCapacity", "MaxCapacity")}  # else an action's bounds stay
+        if is_missing or resource.touches(lambda each: each.get("SuspendedState")):
             members["SuspendedState"] = dict.fromkeys(_SUSPENSIONS, False) | wanted.get("SuspendedState", {})
         yield _request("RegisterScalableTarget", wanted, **members)
-        dropped = {name for each in resource.earlier for name in each["ScheduledActions"]}
-        for name in sorted(dropped - wanted["ScheduledActions"].keys()):
+        actions = wanted["ScheduledActions"]
+        # A changed action is deleted first, because a new version would inherit the members that it omits.
+        old = {
+            name
+            for each in resource.earlier
+            for name, was in each["ScheduledActions"].items()
+            if was != actions.get(name)
+        }
+        for name in sorted(old):
             yield _request("DeleteScheduledAction", wanted, ScheduledActionName=name)
-        for action in wanted["ScheduledActions"].values():
+        for action in actions.values():
             yield _request("PutScheduledAction", wanted, **action)
 
     def delete(self, resource: StackResource, site: Site) -> Requests:

@@ -81,7 +81,7 @@ def _in_region(table: dict[str, Any], replica: dict[str, Any], scaling: dict[str
 
 def _with_capacity(owner: dict[str, Any], region: str, scaling: dict[str, Any], is_provisioned: bool) -> dict[str, Any]:
     """Translate the capacity settings of a table or index."""
-    units, ceilings = {}, {}
+    units, ceilings = dict[str, int](), dict[str, int]()
     for way, place in (("Read", region), ("Write", "")):
         ceilings |= owner.pop(f"{way}OnDemandThroughputSettings", {})
         settings = owner.pop(member := f"{way}ProvisionedThroughputSettings", {})

@@ -3,7 +3,7 @@
 # ruff: noqa: ARG002 - the providers share one interface
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -23,6 +23,7 @@ from trizone.templates.kinds import TABLE
 
 FUTURE_LABEL: Final = "1970-01-01T00:00:00.000"
 """Stands for the label of a stream that a plan has yet to enable."""
+_NOT_PER_REPLICA: Final = ("SSESpecification", "OnDemandThroughput")
 PROTECTED: Final = (
     "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
 )
@@ -71,9 +72,7 @@ class TableProvider(Provider):
             idle = replace(table, global_indexes=tuple(replace(each, status="ACTIVE") for each in table.global_indexes))
             for operation, request in step(_state(resource, table := idle, site)):
                 table = site.rehearse(operation, request, table)
-        if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
-            return ["The Kinesis destination stays inactive, because the setting kinesis_endpoint is empty."]
-        return []
+        return list(_warnings(resource, site))
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
         arn, view = site.arn(resource.physical_id), definitions.stream_view(resource.definition)
@@ -108,6 +107,29 @@ def unprotect(resource: StackResource, site: Site) -> Requests:
     """The step that lets a rollback delete a table which its own operation has made."""
     if (table := own_table(resource, site)) is not None and table.deletion_protection:
         yield "UpdateTable", {"TableName": table.name, "DeletionProtectionEnabled": False}
+
+
+def _warnings(resource: StackResource, site: Site) -> Iterator[str]:
+    wanted = resource.definition
+    if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
+        yield "The Kinesis destination stays inactive, because the setting kinesis_endpoint is empty."
+    for region, replica in wanted.get("Replicas", {}).items():
+        indexes = (
+            (each, wanted[definitions.INDEXES][name]) for name, each in replica.get(definitions.INDEXES, {}).items()
+        )
+        ignored = [name for name in _NOT_PER_REPLICA if replica.get(name) != wanted.get(name)]
+        ignored += [
+            f"{name} of the index {own['IndexName']}"
+            for own, local in indexes
+            for name in ("ProvisionedThroughput", "OnDemandThroughput")
+            if own.get(name) != local.get(name)
+        ]
+        yield from (f"The replica in {region} gets the {each} of {site.region}." for each in ignored)
+        if "KinesisStreamSpecification" in replica:
+            yield f"The Kinesis destination in {region} is left out; enable it at that region's endpoint."
+    for region, replica in (resource.earlier[-1].get("Replicas", {}) if resource.earlier else {}).items():
+        if region not in wanted.get("Replicas", ()) and replica.get("DeletionProtectionEnabled"):
+            yield f"The replica in {region} cannot be removed while it is protected against deletion."
 
 
 def _create(resource: StackResource, site: Site) -> Requests:

@@ -80,7 +80,7 @@ def create_request(name: str, wanted: Definition) -> dict[str, Any]:
 
 
 def _owner(definition: Definition, index: str) -> dict[str, Any]:
-    return definition.get(INDEXES, {}).get(index, {}) if index else definition  # type: ignore[no-any-return]
+    return definition.get(INDEXES, {}).get(index, {}) if index else definition
 
 
 def _attributes(wanted: Definition) -> list[dict[str, str]]:

@@ -31,3 +31,30 @@ uuid=$(lambda create-event-source-mapping --event-source-arn "$stream" --functio
 ddb wait table-exists --table-name "$table"
 ddb delete-table --table-name "$table" --query TableDescription.TableStatus --output text | grep -q DELETING
 ddb wait table-not-exists --table-name "$table"
+
+cloudformation() { aws cloudformation "$@" --endpoint-url "$url" --stack-name "$table"; }
+deploy() { cloudformation deploy --template-file stack.yaml "$@"; }
+cat >stack.yaml <<'END'
+Parameters:
+  Name: {Type: String}
+  View: {Type: String, Default: KEYS_ONLY}
+Resources:
+  Orders:
+    Type: AWS::DynamoDB::Table
+    Properties:
+      TableName: !Ref Name
+      BillingMode: PAY_PER_REQUEST
+      KeySchema: [{AttributeName: id, KeyType: HASH}]
+      AttributeDefinitions: [{AttributeName: id, AttributeType: S}]
+      StreamSpecification: {StreamViewType: !Ref View}
+END
+deploy --parameter-overrides "Name=$table-orders" --tags team=shop | grep -q Successfully
+deploy --parameter-overrides View=NEW_IMAGE | grep -q Successfully
+ddb describe-table --table-name "$table-orders" | grep -q NEW_IMAGE
+deploy --no-fail-on-empty-changeset | grep -q "No changes to deploy"
+cloudformation delete-stack
+cloudformation wait stack-delete-complete
+if ddb list-tables | grep -q "$table-orders"; then
+    echo "the stack's table is left" >&2
+    exit 1
+fi

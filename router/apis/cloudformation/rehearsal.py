@@ -5,7 +5,6 @@ from __future__ import annotations
 from copy import deepcopy
 from typing import Any, Final
 
-from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import Arns
 from trizone.router.access.resource_policies import check_policy
@@ -22,8 +21,6 @@ _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
 
 def rehearse(context: RequestContext, name: str, request: dict[str, Any], table: Table | None) -> Table | None:
     """A `Rehearse`. Of some operations it checks only the shape."""
-    if name not in _OPERATIONS:
-        raise validation(f"Trizone has no {name} yet.")
     _OPERATIONS[name].shape.validate(body := deepcopy(request))
     match name:
         case "CreateTable":

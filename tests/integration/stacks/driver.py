@@ -15,6 +15,7 @@ class StackDriver:
     def __init__(self, cluster):
         self.name, self.id = f"s{uuid4().hex[:8]}", None
         self.api, self.dynamodb = cluster.client("cloudformation"), cluster.client()
+        self._cluster = cluster
 
     def plan(self, body, **members):
         kind = "UPDATE" if self.id and self.describe()["StackStatus"] != "REVIEW_IN_PROGRESS" else "CREATE"
@@ -58,6 +59,11 @@ class StackDriver:
     def tables(self):
         """Those whose names begin with the stack's."""
         return [name for name in self.dynamodb.list_tables()["TableNames"] if name.startswith(self.name)]
+
+    def mappings(self):
+        """The stream and the batch size of those on its tables."""
+        found = self._cluster.client("lambda").list_event_source_mappings()["EventSourceMappings"]
+        return [(each["EventSourceArn"], each["BatchSize"]) for each in found if self.name in each["EventSourceArn"]]
 
     def fill(self):
         self.dynamodb.put_item(TableName=(name := self.physical()), Item=ITEM)

@@ -17,7 +17,8 @@ from tests.support.samples.stacks import (
     target,
     units,
 )
-from trizone.dynamo.errors import validation
+from trizone.console.model.actions import TableDefinition
+from trizone.console.model.templates import cloudformation
 from trizone.router.stacks.calls import StackCalls
 
 POLICY = {"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "dynamodb:*", "Resource": "*"}]}
@@ -69,20 +70,6 @@ ALL_ON = {
     "tags": {"team": "shop", "stage": "test"},
 }  # fmt: skip
 STACK_TAGS = {"Tags": [{"Key": "stage", "Value": "test"}]}
-
-
-@pytest.fixture
-def refuse(monkeypatch):
-    """Makes the engine's first request with this text fail."""
-    invoke, texts = StackCalls.invoke, []
-
-    async def failing(self, name, request, fixed_id=""):
-        if texts and texts[0] in f"{name} {request}":
-            raise validation(f"refused: {texts.pop()}")
-        return await invoke(self, name, request, fixed_id)
-
-    monkeypatch.setattr(StackCalls, "invoke", failing)
-    return texts.append
 
 
 def test_a_new_table_has_all_its_properties_and_a_second_deployment_changes_nothing(stack):
@@ -245,11 +232,7 @@ def test_targets_and_policies_are_made_replaced_and_deleted(stack, cluster):
     ]
 
 
-def test_a_mapping_follows_its_stream_also_through_a_rollback(stack, cluster, refuse):
-    def mappings():
-        found = cluster.client("lambda").list_event_source_mappings()["EventSourceMappings"]
-        return [(each["EventSourceArn"], each["BatchSize"]) for each in found if stack.name in each["EventSourceArn"]]
-
+def test_a_mapping_follows_its_stream_also_through_a_rollback(stack, refuse):
     keys_only = {"StreamSpecification": {"StreamViewType": "KEYS_ONLY"}}
     stack.deploy(Orders=table(**STREAM), Audit=mapping(BatchSize=5))
     for orders, audit, status in (
@@ -261,6 +244,46 @@ def test_a_mapping_follows_its_stream_also_through_a_rollback(stack, cluster, re
         if "ROLLBACK" in status:
             refuse("UpdateTimeToLive")
         assert stack.deploy(Orders=orders, Audit=audit) == status
-        assert mappings() == [(stack.table()["LatestStreamArn"], 100)]
+        assert stack.mappings() == [(stack.table()["LatestStreamArn"], 100)]
     assert stack.deploy(Orders=table(**keys_only), Audit=mapping()) == "unchanged"
-    assert (stack.delete(), mappings()) == ("DELETE_COMPLETE", [])
+    assert (stack.delete(), stack.mappings()) == ("DELETE_COMPLETE", [])
+
+
+def test_scheduled_actions_follow_the_template(stack, cluster):
+    def deploy(*actions):
+        stack.deploy(Orders=table(**units(2, 2)), Target=target(ScheduledActions=list(actions)))
+        asked = {"ServiceNamespace": "dynamodb", "ResourceId": f"table/{stack.physical()}"}
+        found = cluster.client("application-autoscaling").describe_scheduled_actions(**asked)["ScheduledActions"]
+        return {each["ScheduledActionName"]: each.get("Timezone") for each in found}
+
+    action = {
+        "Schedule": "cron(0 8 * * ? *)",
+        "ScalableTargetAction": {"MinCapacity": "3"},
+        "StartTime": "2099-01-01T00:00:00Z",
+    }
+    first, second = ({"ScheduledActionName": name, **action} for name in ("first", "second"))
+    assert deploy(first | {"Timezone": "UTC"}, second) == {"first": "UTC", "second": None}
+    assert deploy(first) == {"first": None}
+
+
+def test_the_consoles_template_gives_an_equal_table(stack):
+    def describe():
+        shown = stack.dynamodb.describe_table(TableName=stack.name)["Table"]
+        same = {name: shown[name] for name in request if name in shown and name != "GlobalSecondaryIndexes"}
+        indexes = [
+            {name: each[name] for name in ("IndexName", "KeySchema", "Projection")}
+            for each in shown["GlobalSecondaryIndexes"]
+        ]
+        return same, indexes, shown["TableClassSummary"], shown["BillingModeSummary"]["BillingMode"]
+
+    request = table(TableName=stack.name, indexes=["one"], TableClass="STANDARD_INFREQUENT_ACCESS")["Properties"]
+    request |= {
+        "StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"},
+        "Tags": EVERYTHING["Tags"],
+    }
+    stack.dynamodb.create_table(**request)
+    original = describe()
+    stack.dynamodb.delete_table(TableName=stack.name)
+    stack.api.create_stack(StackName=stack.name, TemplateBody=cloudformation(TableDefinition(request, "expires", True)))
+    assert (stack.status(), describe()) == ("CREATE_COMPLETE", original)
+    assert [settings(stack)[name] for name in ("ttl", "days", "tags")] == ["expires", 35, {"team": "shop"}]

@@ -1,0 +1,97 @@
+"""Stacks with replicas in a second region."""
+
+import pytest
+
+from tests.integration.stacks.driver import ITEM
+from tests.support.launching import eventually
+from tests.support.samples.stacks import PROTECTED, RECOVERY, STREAM, TTL, global_table, table
+from trizone import Cluster
+
+pytestmark = pytest.mark.slow
+OTHER = "eu-west-1"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(other_regions=[OTHER]) as running:
+        yield running
+
+
+def settings(cluster, name):
+    """Protection and recovery in each region."""
+    found = []
+    for client in (cluster.client(), cluster.client(region=OTHER)):
+        backups = client.describe_continuous_backups(TableName=name)["ContinuousBackupsDescription"]
+        recovery = backups["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"]
+        found.append((client.describe_table(TableName=name)["Table"]["DeletionProtectionEnabled"], recovery))
+    return found
+
+
+def is_gone(cluster, name):
+    return eventually(lambda: name not in cluster.client(region=OTHER).list_tables()["TableNames"])
+
+
+def test_a_protected_global_table_deploys_updates_and_refuses_deletion(stack, cluster):
+    assert stack.deploy(Orders=global_table(OTHER, each=PROTECTED | RECOVERY)) == "CREATE_COMPLETE"
+    name = stack.fill()
+    assert settings(cluster, name) == [(True, "ENABLED")] * 2
+    assert stack.deploy(Orders=global_table(OTHER, each=PROTECTED | RECOVERY)) == "unchanged"
+    only_there = global_table(Replicas=[{"Region": "us-east-1", **RECOVERY}, {"Region": OTHER, **PROTECTED}], **TTL)
+    assert stack.deploy(Orders=only_there, Plain=table()) == "UPDATE_COMPLETE"
+    assert settings(cluster, name) == [(False, "ENABLED"), (True, "DISABLED")]
+    assert (stack.delete(), len(stack.tables()), stack.items(name)) == ("DELETE_FAILED", 2, [ITEM])
+    assert f"protected in {OTHER}" in stack.reason
+    assert stack.deploy(Orders=global_table(OTHER, **TTL)) == "UPDATE_COMPLETE"
+    assert (stack.delete(), stack.tables()) == ("DELETE_COMPLETE", [])
+    is_gone(cluster, name)
+
+
+def test_a_rollback_removes_the_protected_replica_and_the_stream_that_it_made(stack, cluster, refuse):
+    stack.deploy(Orders=table(kind="GlobalTable", Replicas=[{"Region": "us-east-1"}]))
+    name = stack.fill()
+    refuse("UpdateTimeToLive")
+    assert stack.deploy(Orders=global_table(OTHER, each=PROTECTED, **TTL)) == "UPDATE_ROLLBACK_COMPLETE"
+    assert ({"Replicas", "StreamSpecification"} & stack.table().keys(), stack.items(name)) == (set(), [ITEM])
+    is_gone(cluster, name)
+
+
+def test_a_table_of_the_same_name_in_the_other_region_is_left_alone(stack, cluster):
+    there = cluster.client(region=OTHER)
+    there.create_table(**{name: value for name, value in table(TableName=stack.name)["Properties"].items() if value})
+    assert stack.deploy(Orders=global_table(OTHER, TableName=stack.name)) == "ROLLBACK_COMPLETE"
+    assert (stack.tables(), there.describe_table(TableName=stack.name)["Table"]["TableStatus"]) == ([], "ACTIVE")
+
+
+def test_each_replica_gets_its_read_settings(stack):
+    def scaled(way, most):
+        given = {"MinCapacity": 2, "MaxCapacity": most, "TargetTrackingScalingPolicyConfiguration": {"TargetValue": 60}}
+        return {f"{way}ProvisionedThroughputSettings": {f"{way}CapacityAutoScalingSettings": given}}
+
+    def deploy(there):
+        replicas = [{"Region": "us-east-1", **scaled("Read", 7)}, {"Region": OTHER, **there}]
+        stack.deploy(Orders=global_table(BillingMode="PROVISIONED", Replicas=replicas, **scaled("Write", 9)))
+        shown = stack.dynamodb.describe_table_replica_auto_scaling(TableName=stack.physical())
+        return {
+            each["RegionName"]: [
+                each[f"ReplicaProvisioned{way}CapacityAutoScalingSettings"].get("MaximumUnits")
+                for way in ("Read", "Write")
+            ]
+            for each in shown["TableAutoScalingDescription"]["Replicas"]
+        }
+
+    assert deploy({"ReadProvisionedThroughputSettings": {"ReadCapacityUnits": 4}}) == {
+        "us-east-1": [7, 9],
+        OTHER: [None, 9],
+    }
+    assert stack.table()["Replicas"][0]["ProvisionedThroughputOverride"] == {"ReadCapacityUnits": 4}
+    assert deploy(scaled("Read", 8)) == {"us-east-1": [7, 9], OTHER: [8, 9]}
+    assert stack.delete() == "DELETE_COMPLETE"
+
+
+def test_cdks_custom_replica_is_added_and_removed(stack, cluster):
+    replica = {"Type": "Custom::DynamoDBReplica", "Properties": {"TableName": {"Ref": "Orders"}, "Region": OTHER}}
+    assert stack.deploy(Orders=table(**STREAM), Copy=replica) == "CREATE_COMPLETE"
+    assert stack.table()["Replicas"] == [{"RegionName": OTHER, "ReplicaStatus": "ACTIVE"}]
+    assert stack.deploy(Orders=table(**STREAM), Copy=replica) == "unchanged"
+    assert (stack.deploy(Orders=table(**STREAM)), "Replicas" in stack.table()) == ("UPDATE_COMPLETE", False)
+    is_gone(cluster, stack.physical())
