@@ -105,7 +105,7 @@ def _place(members: dict[Any, Any], structure: str, path: list[str], text: str) 
         return
     inner = SHAPES[name].get("member")
     if inner is None and not rest:
-        members[name] = _scalar(SHAPES[name]["type"], text)
+        members[name] = _scalar(name, text)
     elif inner and not rest and not text:
         members.setdefault(name, {})
     elif inner and re.fullmatch(r"member\.[0-9]{1,4}", ".".join(rest[:2])) and (inner == "Word") == (len(rest) == 2):
@@ -118,10 +118,13 @@ def _place(members: dict[Any, Any], structure: str, path: list[str], text: str) 
         raise validation(f"The member {'.'.join(path)[:100]} is malformed.")
 
 
-def _scalar(kind: str, text: str) -> object:
-    if kind == "boolean":
-        return {"true": True, "false": False}.get(text, text)
-    return int(text) if kind == "integer" and re.fullmatch("-?[0-9]{1,9}", text) else text
+def _scalar(name: str, text: str) -> object:
+    kind = SHAPES[name]["type"]
+    if kind == "boolean" and text not in ("true", "false"):
+        raise validation(f"{name} must be true or false.")
+    if kind == "integer" and not re.fullmatch("-?[0-9]{1,9}", text):
+        raise validation(f"{name} must be a whole number.")
+    return text if kind == "string" else int(text) if kind == "integer" else text == "true"
 
 
 def _xml(value: object) -> str:

@@ -117,7 +117,7 @@ def test_values_with_noecho_are_never_shown(stack):
     given = {"Parameters": [{"ParameterKey": "Secret", "ParameterValue": "hunter22"}]}
     previous = {"Parameters": [{"ParameterKey": "Secret", "UsePreviousValue": True}]}
     stack.deploy(sections, given, Orders=table())
-    assert stack.deploy(sections, previous, Orders=table(TableClass=secret)) == "UPDATE_ROLLBACK_COMPLETE"
+    assert stack.deploy(sections, previous, Orders=table(BillingMode=secret)) == "UPDATE_ROLLBACK_COMPLETE"
     shown = (
         stack.describe(),
         stack.api.describe_stack_events(StackName=stack.name),
@@ -135,7 +135,7 @@ def test_values_with_noecho_are_never_shown(stack):
         ({"TemplateBody": PLAIN, "StackPolicyBody": "{}"}, "Unsupported StackPolicyBody"),
         ({"TemplateBody": PLAIN, "Parameters.member.1.ParameterKey": "Odd"}, "[Odd] do not exist"),
         ({"TemplateBody": PLAIN, "Parameters.member.x": "1"}, "malformed"),
-        ({"TemplateBody": PLAIN, "DisableRollback": "maybe"}, "Boolean"),
+        ({"TemplateBody": PLAIN, "DisableRollback": "maybe"}, "DisableRollback must be true or false"),
         ({"TemplateBody": PLAIN, "StackName": "<\x01>"}, "must satisfy"),
         ({"TemplateBody": b"\xff"}, "UTF-8"),
         ({"TemplateBody": "Resources: ["}, "line"),

@@ -37,8 +37,8 @@ EVERYTHING = {
 }
 
 
-def settings(stack):
-    client, shown = stack.dynamodb, stack.table()
+def settings(stack, logical_id="Orders"):
+    client, shown = stack.dynamodb, stack.table(logical_id)
     name = {"TableName": shown["TableName"]}
     recovery = client.describe_continuous_backups(**name)["ContinuousBackupsDescription"]
     policies = []
@@ -286,4 +286,4 @@ def test_the_consoles_template_gives_an_equal_table(stack):
     stack.dynamodb.delete_table(TableName=stack.name)
     stack.api.create_stack(StackName=stack.name, TemplateBody=cloudformation(TableDefinition(request, "expires", True)))
     assert (stack.status(), describe()) == ("CREATE_COMPLETE", original)
-    assert [settings(stack)[name] for name in ("ttl", "days", "tags")] == ["expires", 35, {"team": "shop"}]
+    assert [settings(stack, "Table")[name] for name in ("ttl", "days", "tags")] == ["expires", 35, {"team": "shop"}]
