@@ -312,7 +312,7 @@ def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
         raise client_error(error, f" {ADVICE}" if error.type in _UNSIGNED else "") from None
 
 
-def _located(error: Members, loaded: LoadedTemplate) -> str:
+def _located(error: Mapping[str, Any], loaded: LoadedTemplate) -> str:
     path = tuple(orjson.loads(error["Path"]))
     return str(TemplateError(error["Reason"], path, *loaded.document.place(path)))
 

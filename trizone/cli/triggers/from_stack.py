@@ -49,7 +49,8 @@ class _DeployedTemplate:
             advice = "deploy it with trizone stack deploy, or give its --name"
             raise CommandError(printable(f"There is no stack {name}; {advice}."), code=1)
         self._resources = client.resources(name)
-        self._scope = StackScope(name, *stack["StackId"].split(":")[3:5], stack["StackId"])
+        region, account_id = stack["StackId"].split(":")[3:5]
+        self._scope = StackScope(name, region, account_id, stack["StackId"])
         values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
         parameters = {key: value for key, value in values.items() if value != MASK} | dict(self._loaded.parameters)
         exports = cache(client.exports)
