@@ -167,6 +167,7 @@ def test_a_stack_is_chosen_from_an_assembly(tmp_path):
     stage = {"type": "cdk:cloud-assembly", "properties": {"directoryName": "stage"}}
     files = {
         "manifest.json": {"artifacts": {"Web": artifact("web.json"), "Stage": stage}},
+        "cdk.out": {"version": "48.0.0"},
         "web.json": {"Resources": {"Q": {"Type": "AWS::SQS::Queue"}}},
         "stage/manifest.json": {"artifacts": {"Data": artifact("data.json")}},
         "stage/data.json": {"Resources": {"T": TABLE}},

@@ -35,6 +35,8 @@ _USUAL_NAMES: Final = (
 def load(path: Path, options: LoadOptions | None = None) -> LoadedTemplate:
     """`path` is a template, a Serverless service, a `cdk.out` folder, or a folder that has one of them."""
     options = options or LoadOptions()
+    if os.path.isfile(path / "cdk.out"):  # a cloud assembly has its version in a file of that name
+        path /= MANIFEST
     if os.path.isdir(path):
         if not (found := next((path / each for each in _USUAL_NAMES if os.path.exists(path / each)), None)):
             raise TemplateError(
