@@ -31,6 +31,7 @@ _SLIPS: Final = {
     "```": "remove the Markdown fence",
     "// ": "neither JSON nor YAML has // comments",
 }
+_TABLE: Final = re.compile("'Type': 'AWS::(DynamoDB::|Serverless::SimpleTable)")
 _YAML_TAG: Final = "tag:yaml.org,2002:"
 
 
@@ -238,9 +239,12 @@ class _TreeBuilder:
             if key == "<<":
                 parent.merged += listed(value)
             else:
-                if key in parent.value and len(self.warnings) < 20:
-                    reason = f"The key is also on line {parent.value.places[key][1]}; the last one counts."
-                    self.warnings.append(str(self.error(reason, line)))
+                if key in parent.value:
+                    reason = f"The key is also on line {parent.value.places[key][1]}"
+                    if parent.value[key] != value and _TABLE.search(str(parent.value[key])):
+                        raise self.error(f"{reason}, whose table would be lost; join or rename the two.", line)
+                    if len(self.warnings) < 20:
+                        self.warnings.append(str(self.error(f"{reason}; the last one counts.", line)))
                 parent.value.put(key, value, (self.file, line))
             parent.key = None
 

@@ -62,6 +62,7 @@ class IntrinsicEvaluator:
 
     def __init__(self, template: Mapping[str, Any], names: TemplateNames, work: WorkAllowance) -> None:
         self.template, self.work = template, work
+        self.secrets_read = 0
         self._names = names
         self._conditions: dict[str, bool] = {}
         self._active: list[TemplatePath] = []
@@ -73,16 +74,19 @@ class IntrinsicEvaluator:
         """`rescue` is asked at each level above an unknown value. It gives a replacement, or raises the error."""
         self.work.spend(path, 1, len(node) if isinstance(node, str) else 0)
         self._depth += 1
+        name, secrets_read = function_of(node), self.secrets_read
         try:
             if self._depth > MAX_NESTING:
                 raise TemplateLimitError(f"References are nested more than {MAX_NESTING} levels deep.", path[:6])
-            if (name := function_of(node)) == "Fn::If":
+            if name == "Fn::If":
                 return self._if(node[name], (*path, name), rescue)
             plain = self._call(name, node[name], (*path, name)) if name else self._plain(node, path, rescue)
             return self._dynamic(plain, path) if isinstance(plain, str) and "Fn::Join" not in path else plain
         except UnknownValueError as error:
+            if self.secrets_read > secrets_read and _is_own_name(error, name, path):
+                error = UnknownValueError("", "Nothing is known by this name, which has a NoEcho value in it", path)
             if rescue is None:
-                raise
+                raise error from None
             return rescue(error, path)
         finally:
             self._depth -= 1
@@ -285,6 +289,11 @@ class IntrinsicEvaluator:
         if unknown:
             raise unknown
         return not decisive
+
+
+def _is_own_name(error: UnknownValueError, function: str, path: TemplatePath) -> bool:
+    """Whether the call at `path` computed the name that is unknown. Those in a Fn::Sub are written out."""
+    return error.path == path or (function != "Fn::Sub" and error.path == (*path, function))
 
 
 def _arguments(argument: Any, count: int, wanted: str, path: TemplatePath) -> list[Any]:

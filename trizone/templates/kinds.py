@@ -19,3 +19,9 @@ FUNCTIONS: Final = (FUNCTION, SAM_FUNCTION)
 ALIAS: Final = "AWS::Lambda::Alias"
 VERSION: Final = "AWS::Lambda::Version"
 NESTED_STACKS: Final = ("AWS::CloudFormation::Stack", "AWS::Serverless::Application")
+
+# What a resource may have besides its type, in CloudFormation or SAM.
+ATTRIBUTES: Final = frozenset({
+    "Properties", "Condition", "DependsOn", "DeletionPolicy", "UpdateReplacePolicy", "Metadata", "CreationPolicy",
+    "UpdatePolicy", "Description", "Version", "Connectors", "IgnoreGlobals",
+})  # fmt: skip

@@ -59,7 +59,7 @@ class LoopExpander:
                 try:
                     items = self._evaluator.value(self.expand(collection, (*path, 1), bound), (*path, 1))
                 except UnknownValueError as error:
-                    if len(path) > 2 or re.search("(?i)dynamodb|SimpleTable", str(fragment)):
+                    if len(path) > 2 or re.search("(?i)dynamodb|SimpleTable|Fn::Transform", str(fragment)):
                         raise
                     self.passed_over.append(error)
                     return []

@@ -74,6 +74,7 @@ class StackNames:
             return self._pseudo[name]
         if name in self.declared:
             value = self._parameter(name, path)
+            self.evaluator.secrets_read += self.declared[name].no_echo
             self.evaluator.work.spend(path, len(value) if isinstance(value, list) else 0, len(str(value)))
             return value
         logical_id, _, part = name.partition(".")  # SAM has Function.Alias

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from trizone.templates.document import TemplateDocument, listed, members, number_or_text
 from trizone.templates.errors import TemplateError, WorkAllowance
-from trizone.templates.patterns import matches
+
+MAX_PATTERN: Final = 1_000
+MAX_COMPARISONS: Final = 20_000_000
+COMPARISONS_PER_STEP: Final = 5_000
+# Repeated groups, flags, escapes that make wide ranges, and Java's operations on sets.
+_UNCHECKED: Final = re.compile(r"\)[*+{]|\(\?[^:=!]|\\[uUN]|\[\[|&&|\|\||--|~~")
 
 
 def as_text(value: object) -> str:
@@ -62,9 +68,24 @@ class TemplateParameter:
             return f"must contain at most {rules['MaxLength']} characters"
         if allowed and text not in map(as_text, allowed):
             return f"must be one of AllowedValues: {', '.join(map(as_text, allowed[:20]))}"
-        if (pattern := rules.get("AllowedPattern")) and matches(as_text(pattern), text, work) is False:
+        if (pattern := rules.get("AllowedPattern")) and self._mismatches(as_text(pattern), text, work):
             return f"must match pattern {pattern}"
         return ""
+
+    def _mismatches(self, pattern: str, text: str, work: WorkAllowance) -> bool:
+        """`re` backtracks and cannot be interrupted, so it gets only patterns whose worst case is small."""
+        if len(pattern) > MAX_PATTERN or not pattern.isascii() or _UNCHECKED.search(pattern):
+            return False
+        work.spend(("Parameters", self.name), len(pattern))
+        repeats, choices = (sum(map(pattern.count, signs)) for signs in ("*+{", "?|"))
+        comparisons = math.comb(len(text) + repeats, repeats) * 2**choices * len(pattern) * (len(text) + 1)
+        if comparisons > MAX_COMPARISONS:
+            return False
+        work.spend(("Parameters", self.name), comparisons // COMPARISONS_PER_STEP)
+        try:
+            return not re.fullmatch(pattern, text, re.ASCII)
+        except (re.error, OverflowError, RecursionError):
+            return False
 
 
 def _number(value: object) -> float:

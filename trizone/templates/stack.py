@@ -28,6 +28,11 @@ MAX_WARNINGS: Final = 200
 LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
 
 _SPELLINGS: Final = {each.lower(): each for each in (*kinds.SUPPORTED, kinds.SIMPLE_TABLE)}
+_SECTIONS: Final = (
+    "AWSTemplateFormatVersion", "Description", "Metadata", "Transform", "Globals", "Hooks", "Rules", "Parameters",
+    "Mappings", "Conditions", "Resources", "Outputs",
+)  # fmt: skip
+_HARMLESS_TRANSFORMS: Final = ("AWS::SecretsManager-", "AWS::CodeDeployBlueGreen")
 _POLICIES: Final = {
     "DeletionPolicy": ("Delete", "Retain", "RetainExceptOnCreate"),
     "UpdateReplacePolicy": ("Delete", "Retain"),
@@ -160,13 +165,23 @@ class StackTemplate:
                 raise TemplateError(f"Template format error: {section} must be a mapping.", (section,))
         if not data.get("Resources"):
             raise TemplateError("Template format error: At least one Resources member must be defined.")
+        if odd := [section for section in data if section not in _SECTIONS]:
+            raise TemplateError(f"Invalid template property or properties [{', '.join(odd[:20])}]", (odd[0],))
+
+    def _pass_over(self, macro: str, path: TemplatePath) -> None:
+        """An update deletes the tables that it does not see, so this takes the user's word."""
+        if self._names.given.get(macro) != "":
+            advice = f"write its result into the template, or give the parameter {macro} an empty value to do without"
+            raise TemplateError(f"The transform {macro} is not run, and may make or change tables; {advice}.", path)
+        self._names.stood_in.add(macro)
+        self._warn(f"The transform {macro} is not run.", path)
 
     def _expand(self) -> None:
         data, declared = LinedDict(self._document.data), transforms(self._document)
         self._evaluator.template = data
         for name in declared:
-            if not name.startswith((LANGUAGE_EXTENSIONS, "AWS::Serverless-")):
-                self._warn(f"The transform {name} is not run.", ("Transform",))
+            if not name.startswith((LANGUAGE_EXTENSIONS, "AWS::Serverless-", *_HARMLESS_TRANSFORMS)):
+                self._pass_over(name, ("Transform",))
         if LANGUAGE_EXTENSIONS in declared:
             loops = LoopExpander(self._evaluator)
             for section in ("Conditions", "Resources", "Outputs"):
@@ -199,10 +214,19 @@ class StackTemplate:
 
     def _reason_to_skip(self, logical_id: str) -> str | None:
         kind, names = self._type(logical_id), self._names
-        if kind in kinds.NESTED_STACKS:
-            return "A nested stack is not read; if it has tables, deploy its template as a stack of its own."
+        resource, path = names.resources[logical_id], ("Resources", logical_id)
         if kind == "Fn::Transform":
-            self._warn("Fn::Transform is not run, so its resources are missing.", ("Resources", logical_id))
+            call = members(resource if logical_id == kind else resource[kind])
+            self._pass_over(as_text(call.get("Name", kind)), path)
+            return ""
+        for key in (key for key in resource if key != "Type" and key not in kinds.ATTRIBUTES):
+            if kind in kinds.SUPPORTED or "Type" in members(resource[key]):  # such as a table indented too far
+                raise TemplateError(f"Invalid template resource property '{key}'", (*path, key))
+        if kind in kinds.NESTED_STACKS:
+            note = "A nested stack is not read; if it has tables, deploy its template as a stack of its own."
+            if "dynamodbReplicaProvider" not in logical_id:  # CDK's, which has none
+                self._warn(note, path)
+            return note
         if kind not in kinds.SUPPORTED:
             if meant := _SPELLINGS.get(kind.lower().strip(" .")):
                 reason = f"Template format error: Unrecognized resource types: [{kind}]; write {meant}."
@@ -254,7 +278,7 @@ class StackTemplate:
             ):
                 self._properties(logical_id)
                 return None
-            note = f"{source} is not a stream of this region and account."
+            note = "Its source is not a stream of this region and account."
         except UnknownValueError as error:
             note = error.reason
         self._warn(f"The trigger is skipped. {note}", ("Resources", logical_id))
@@ -270,8 +294,9 @@ class StackTemplate:
                 yield SkippedResource(name, self._type(name), note or "")
 
     def _policy(self, logical_id: str, key: str) -> str:
-        path = ("Resources", logical_id, key)
-        policy = self._evaluator.value(self._names.resources[logical_id].get(key), path) or "Delete"
+        path, written = ("Resources", logical_id, key), self._names.resources[logical_id].get(key, "Delete")
+        if (policy := self._evaluator.value(written, path)) is None and written is not None:  # AWS::NoValue
+            return "Delete"
         if policy not in _POLICIES[key]:
             raise TemplateError(f"{key} must be one of {', '.join(_POLICIES[key])}.", path)
         return str(policy)
@@ -283,6 +308,8 @@ class StackTemplate:
         )
         if self._type(logical_id) == kinds.REPLICA and isinstance(written, dict):
             written = {key: value for key, value in written.items() if key != "ServiceToken"}
+        for key in (key for key, value in members(written).items() if value is None):
+            self._warn("This has no value, so it is left out.", (*path, key))
         try:
             properties = self._evaluator.value(written, path, self._rescue)
         except TemplateError as error:

@@ -66,6 +66,7 @@ def service(folder, table_name, **options):
         ("${env:A}", {}, "b"),
         ("${env:A}", {"environment": {"A": "real"}}, "real"),
         ("${file(./c.json):a.0}", {}, "test"),
+        ("${file(c.json):a.${file(absent.yml):b, 0}}", {}, "test"),
         ("${file(absent.yml):a, 7}", {}, 7),
         ("x-${ssm:/name}", {"parameters": {"ssm:/name": "given"}}, "x-given"),
         ("!Sub ${AWS::StackName}-${aws:region}", {"region": "eu-west-1"}, "shop-eu-west-1"),
@@ -100,7 +101,92 @@ def test_variables_cannot_multiply_without_bound(tmp_path):
     custom = {f"v{n}": f"${{self:custom.v{n + 1}}}" * 9 for n in range(12)} | {"v12": "x" * 10_000}
     resources = {"Resources": {"T": {**TABLE, "Properties": {"TableName": "${self:custom.v0}"}}}}
     write(tmp_path, {"serverless.json": {"service": "s", "custom": custom, "resources": resources}})
+    with pytest.raises(TemplateError, match=r"serverless.json:1: .*too much work"):
+        load(tmp_path)
+
+
+def small_service(folder, resources, parameters=None, **sections):
+    write(folder, {"serverless.json": {"service": "s", "resources": resources, **sections}})
+    loaded = load(folder, LoadOptions(parameters=parameters or {}))
+    return StackTemplate(loaded.document, SCOPE, loaded.parameters)
+
+
+@pytest.mark.parametrize(
+    "part",
+    [
+        "${file(a.yml)}",
+        *({key: "${file(a.yml)}"} for key in ("Resources", "extensions")),
+        {"Resources": {"U": "${file(a.yml)}"}},
+    ],
+)
+def test_an_unreadable_part_of_resources_is_left_out_only_on_request(tmp_path, part):
+    resources = [{"Resources": {"T": TABLE}}, part]
+    with pytest.raises(TemplateError, match=r"serverless.json:1: .*give the parameter file\(a.yml\) an empty value"):
+        small_service(tmp_path, resources)
+    assert list(small_service(tmp_path, resources, {"file(a.yml)": ""}).resources) == ["T"]
+
+
+@pytest.mark.parametrize(
+    "part",
+    [
+        {"U": TABLE},
+        {"Resources": {"U": {"U": TABLE}}},
+        {"Resources": {"U": None, **TABLE}},
+        {"Resources": {"Fn::Transform": {"Name": "AWS::Include"}}},
+        {"Resources": {"Fn::ForEach::Tables": ["N", ["a"], {"U${N}": TABLE}]}},
+    ],
+)
+def test_a_service_does_not_drop_what_may_be_a_table(tmp_path, part):
+    with pytest.raises(TemplateError, match=r"serverless.json:1: (U|Fn::)"):
+        small_service(tmp_path, [{"Resources": {"T": TABLE}}, part])
+
+
+def test_an_unknown_stack_parameter_does_not_become_its_default(tmp_path):
+    resources = {
+        "Parameters": {"Wanted": {"Type": "String", "Default": "no"}},
+        "Conditions": {"C": {"Fn::Equals": [{"Ref": "Wanted"}, "yes"]}},
+        "Resources": {"T": {**TABLE, "Condition": "C"}},
+    }
+    provider = {"stackParameters": [{"ParameterKey": "Wanted", "ParameterValue": "${ssm:/wanted}"}]}
+    with pytest.raises(TemplateError, match="the parameter Wanted"):
+        small_service(tmp_path, resources, provider=provider)
+    assert list(small_service(tmp_path, resources, {"Wanted": "yes"}, provider=provider).resources) == ["T"]
+
+
+def test_stack_tags_extensions_and_fallbacks(tmp_path):
+    own = {"Tags": [{"Key": "a", "Value": "own"}], "OnDemandThroughput": {"MaxReadRequestUnits": 1}}
+    everywhere = {"Type": "AWS::DynamoDB::GlobalTable", "Properties": {"Replicas": [{"Region": "r"}]}}
+    resources = {
+        "Resources": {"T": {**TABLE, "Properties": own}, "G": everywhere},
+        "extensions": {"T": {"Properties": {"OnDemandThroughput": {"MaxWriteRequestUnits": 2}}}},
+    }
+    template = small_service(tmp_path, resources, provider={"stackTags": {"a": "1", "b": "${ssm:/b, 'x'}"}})
+    assert template.properties("T", all_pending) == {
+        "Tags": [{"Key": "a", "Value": "own"}, {"Key": "b", "Value": "x"}],
+        "OnDemandThroughput": {"MaxWriteRequestUnits": 2},
+    }
+    assert [each["Value"] for each in template.properties("G", all_pending)["Replicas"][0]["Tags"]] == ["1", "x"]
+    assert template.warnings == ["ssm:/b comes from AWS or a plugin, so its fallback is used."]
+
+
+def test_shared_events_cannot_multiply_without_bound(tmp_path):
+    functions = {f"f{n}": {"events": "${self:custom}"} for n in range(500)}
     with pytest.raises(TemplateError, match="too much work"):
+        small_service(tmp_path, {}, functions=functions, custom=[0] * 1_000)
+
+
+def test_a_repository_in_the_home_folder_is_not_the_project(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / ".git").mkdir()
+    with pytest.raises(TemplateError, match="outside the project"):
+        StackTemplate(service(tmp_path, "${file(../outside.json):a}").document, SCOPE)
+
+
+@pytest.mark.parametrize("content", ["", "[a]", "T: {Type: AWS::SQS::Queue}"])
+def test_an_include_does_not_replace_its_neighbours(tmp_path, content):
+    include = {"Fn::Transform": {"Name": "AWS::Include", "Parameters": {"Location": "part.yaml"}}}
+    write(tmp_path, {"template.json": {"Resources": {"T": TABLE, **include}}, "part.yaml": content})
+    with pytest.raises(TemplateError, match=r"template.json:1: .*part.yaml must be a mapping"):
         load(tmp_path)
 
 

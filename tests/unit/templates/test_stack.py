@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import json
-import re
+from contextlib import nullcontext
 
 import pytest
 
-from trizone.templates.errors import WorkAllowance
-from trizone.templates.patterns import matches
 from trizone.templates.stack import PENDING, StackScope, StackTemplate, TemplateError, all_pending, parse
 
 SCOPE = StackScope("shop", "eu-west-1", "111122223333")
@@ -135,14 +133,73 @@ def test_refusals(written, given, reason):
         orders(f"X: {written}", given)
 
 
-@pytest.mark.parametrize("pattern", [r"^[a-c]\w{1,3}$", "(a|bc)*d?", r"[^\d]+", "(?!ab).*", r"a{2}|\S\s"])
-def test_patterns_match_as_in_re(pattern):
-    for text in ("", "a", "aa", "ab", "abcd", "abcad", "a1", "a ", "bcbc"):
-        assert matches(pattern, text, WorkAllowance()) == bool(re.fullmatch(pattern, text)), text
+@pytest.mark.parametrize(
+    ("pattern", "text", "accepted"),
+    [
+        (r"^[a-c]\w{1,3}$", "ab1", True),
+        (r"^[a-c]\w{1,3}$", "aé", False),
+        ("(dev|prod)(-[0-9]+)?", "dev-", False),
+        ("(?!ab).*", "abc", False),
+        (r"\p{Alpha}+", "1", True),
+        ("(a+)+b", "a" * 100, True),
+        ("(?x)(a+) +b", "a" * 100, True),
+        ("a*" * 20 + "b", "a" * 100, True),
+        ("(a|a)" * 60 + "b", "a" * 60, True),
+    ],
+)
+def test_a_pattern_is_checked_unless_it_could_take_long(pattern, text, accepted):
+    declared = {"P": {"Type": "String", "AllowedPattern": pattern}}
+    body = json.dumps({"Parameters": declared, "Resources": {"Q": {"Type": "AWS::SQS::Queue"}}})
+    with nullcontext() if accepted else pytest.raises(TemplateError, match="must match pattern"):
+        stack(body, {"P": text})
 
 
-def test_a_pattern_does_not_backtrack():
-    assert matches("(a+)+b", "a" * 100, WorkAllowance()) is False
+@pytest.mark.parametrize(
+    "written",
+    [
+        "!ImportValue {'Fn::Select': [0, !Split [x, !Ref Secret]]}",
+        "!FindInMap [Sizes, !Ref Secret, read]",
+        "!Sub '{{resolve:ssm:${Secret}}}'",
+    ],
+)
+def test_no_message_has_a_name_made_from_a_secret(written):
+    with pytest.raises(TemplateError, match=r"^t.yaml:22: Orders.*NoEcho") as raised:
+        orders(f"TableName: {written}", {"Secret": "plumxfig"})
+    warnings = stack(f"{AROUND}SSESpecification:\n        KMSMasterKeyId: {written}", {"Secret": "plumxfig"}).warnings
+    assert warnings
+    assert "plum" not in f"{raised.value}{warnings}"
+
+
+@pytest.mark.parametrize(
+    ("rest", "reason"),
+    [
+        ("Other: {Type: AWS::DynamoDB::Table}", r"4: Other: Invalid template property or properties \[Other\]"),
+        ("Resources: {Q: {Type: AWS::SQS::Queue}}", "4: Resources: .*line 1, whose table would be lost"),
+        ("    Deletionpolicy: Retain", "4: Orders.Deletionpolicy: Invalid template resource property"),
+        ("    DeletionPolicy:", "4: Orders.DeletionPolicy: .*must be one of"),
+        ("    Fn::Transform: {Name: Keys}", "4: Orders.Fn::Transform: Invalid"),
+        ("  Q: {Type: AWS::SQS::Queue, T: {Type: AWS::DynamoDB::Table}}", "4: Q.T: Invalid"),
+    ],
+)
+def test_a_misplaced_part_is_not_ignored(rest, reason):
+    with pytest.raises(TemplateError, match=f"^t.yaml:{reason}"):
+        stack(f"Resources:\n  Orders:\n    Type: AWS::DynamoDB::Table\n{rest}")
+
+
+@pytest.mark.parametrize(
+    "rest", ["Transform: Tables", "  Fn::Transform: {Name: Tables}", "  T: !Transform {Name: Tables}"]
+)
+def test_a_macro_is_passed_over_only_on_request(rest):
+    text = f"Resources:\n  Orders: {{Type: AWS::DynamoDB::Table}}\n{rest}"
+    with pytest.raises(TemplateError, match=r"^t.yaml:3: .*give the parameter Tables an empty value"):
+        stack(text)
+    template = stack(text, {"Tables": ""})
+    assert (list(template.resources), template.unused, len(template.warnings)) == (["Orders"], [], 1)
+
+
+def test_a_property_without_a_value_and_a_nested_stack_give_warnings():
+    template = stack(AROUND + "TableName:\n  Inner: {Type: AWS::CloudFormation::Stack}")
+    assert sorted(each.split(": ")[1] for each in template.warnings) == ["Inner", "Orders.Properties.TableName"]
 
 
 def test_dependencies_pass_through_skipped_resources_and_other_services_are_skipped():

@@ -103,8 +103,11 @@ def _included(node: Any, path: TemplatePath, files: ProjectFiles, work: WorkAllo
         content = files.data(location)  # as in AWS, it cannot include another
         work.spend(path, 0, len(json.dumps(content)))
         del result["Fn::Transform"]
-        if not isinstance(content, dict):
+        if not isinstance(content, dict) and content is not None and not result:
             return content
+        if not isinstance(content, dict) or content.keys() & result.keys():
+            reason = f"{location} must be a mapping, without the keys that are next to Fn::Transform."
+            raise TemplateError(reason, (*path, "Fn::Transform"))
         for key, each in content.items():
             result.put(key, each, place_of(content, key))
     return result

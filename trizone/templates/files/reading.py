@@ -63,8 +63,9 @@ class ProjectFiles:
         self.folder = folder
         self.warnings: list[str] = []
         real = folder.resolve()
-        above = [real, *real.parents[:-1]]
-        current = Path.cwd() if Path.cwd() in above and Path.cwd() != Path.home() else real
+        home = Path(os.path.realpath(os.path.expanduser("~")))  # holds credentials, and may be a repository
+        above = [each for each in (real, *real.parents[:-1]) if not home.is_relative_to(each)]
+        current = Path.cwd() if Path.cwd() in above else real
         self._root = next((each for each in above if os.path.exists(each / ".git")), current)
         self._old_booleans = old_booleans
         self._read: dict[str, Any] = {}

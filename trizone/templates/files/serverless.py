@@ -9,12 +9,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from trizone.templates import kinds
-from trizone.templates.document import FileLine, LinedDict, TemplateDocument, listed, members, place_of
-from trizone.templates.errors import TemplateError
+from trizone.templates.document import MAX_DEPTH, FileLine, LinedDict, TemplateDocument, listed, members, place_of
+from trizone.templates.errors import TemplateError, TemplateLimitError, TemplatePath
 from trizone.templates.files.reading import LoadedTemplate, LoadOptions, ProjectFiles, stack_name
-from trizone.templates.files.variables import ServerlessVariables, is_unresolved
+from trizone.templates.files.variables import MAX_WARNINGS, ServerlessVariables, is_unresolved
 from trizone.templates.intrinsics import UNRESOLVED, function_of
 from trizone.templates.parameters import as_text
+
+MAX_PARTS: Final = 500
+MAX_NAME: Final = 255  # of a logical id
 
 _STREAM_DEFAULTS: Final = {"BatchSize": 10, "StartingPosition": "TRIM_HORIZON", "Enabled": True}
 _STREAM_MEMBERS: Final = {
@@ -56,6 +59,8 @@ class _ServiceCompiler:
         written = members(template.get("Resources"))
         template["Resources"] = _overlaid(self._functions(written), written)
         self._finish(template)
+        self._tag(template["Resources"])
+        parameters = self._parameters(members(template.get("Parameters")))
         # The functions' variables often hold secrets, and only the command that runs the handlers needs them.
         body = json.dumps(template, separators=(",", ":"), ensure_ascii=False)
         for name, environment in self._environments.items():
@@ -67,11 +72,10 @@ class _ServiceCompiler:
         region = self._known("self:provider.region") if "region" in members(self._known("self:provider")) else None
         warnings = (
             *self._source.warnings,
-            *self._files.warnings,
-            *(f"{gap} This part is left out." for gap in self._gaps),
+            *dict.fromkeys(self._files.warnings),
+            *(f"{gap} This part is left out." for gap in self._gaps[:MAX_WARNINGS]),
         )
         document = TemplateDocument(template, self._source.file, warnings)
-        parameters = self._parameters(members(template.get("Parameters")))
         return LoadedTemplate(
             body, document, stack_name(str(name)), self._files.folder, parameters, region and str(region)
         )
@@ -80,9 +84,17 @@ class _ServiceCompiler:
         value = self._variables.attempt(f"${{{variable}}}")
         return None if is_unresolved(value) else value
 
+    def _of_provider(self, key: str) -> Any:
+        return self._variables.attempt(members(self._known("self:provider")).get(key))
+
     def _parameters(self, declared: dict[str, Any]) -> dict[str, str]:
-        pairs = map(members, listed(self._variables.deep(self._known("self:provider.stackParameters"))))
+        """A parameter whose value cannot be resolved loses its default, so that what needs it fails."""
+        pairs = [members(each) for each in listed(self._variables.deep(self._of_provider("stackParameters")))]
         found = {str(each.get("ParameterKey")): each.get("ParameterValue") for each in pairs}
+        hidden = any(is_unresolved(each) or is_unresolved(each.get("ParameterKey")) for each in pairs)
+        for key, declaration in declared.items():
+            if hidden or is_unresolved(found.get(key)):
+                members(declaration).pop("Default", None)
         given = {
             key: each
             for key, each in self._options.parameters.items()
@@ -91,29 +103,43 @@ class _ServiceCompiler:
         return {key: as_text(each) for key, each in found.items() if isinstance(each, str | int | float)} | given
 
     def _is_gap(self, value: Any, place: FileLine | None) -> bool:
-        """Notes a whole part that cannot be read."""
+        """Notes a whole part that cannot be read, and cannot hold a table."""
         if is_unresolved(value):
             self._gaps.append(TemplateError(f"{value[UNRESOLVED][1]}.", (), *(place or (self._source.file, 0))))
         return is_unresolved(value)
 
+    def _require(self, value: Any, path: TemplatePath, place: FileLine | None) -> None:
+        """For a part that may hold a table, which an update would delete if the part were left out."""
+        if is_unresolved(value):
+            name, source = value[UNRESOLVED]
+            advice = f"; to do without it, give the parameter {name} an empty value" if name else ""
+            raise TemplateError(f"{source}. This part may hold tables{advice}.", path, *(place or ("", 0)))
+
     def _parts(self, key: str) -> Iterator[dict[str, Any]]:
         """`resources` and `functions` are mappings, or lists of them."""
         whole = self._variables.attempt(self._source.data.get(key))
+        if len(listed(whole)) > MAX_PARTS:
+            raise TemplateLimitError(f"This has more than {MAX_PARTS} parts.", (key,), *self._source.place((key,)))
         for at, each in enumerate(listed(whole)):
             part, place = self._variables.attempt(each), place_of(whole, at) or self._source.place((key,))
-            if part is not None and not isinstance(part, dict):
+            if part not in (None, "") and not isinstance(part, dict):
                 raise TemplateError("This must be a mapping, or a list of mappings.", (key,), *place)
+            if key == "resources":
+                self._require(part, (key,), place)
             if part and not self._is_gap(part, place):
                 yield part
 
     def _resources(self) -> LinedDict:
         template = LinedDict()
         for part in map(self._variables.deep, self._parts("resources")):
-            for section in _SECTIONS:
-                if section in part and (part[section] is None or self._is_gap(part[section], place_of(part, section))):
+            for section in (each for each in _SECTIONS if each in part):
+                value, place = part[section], place_of(part, section)
+                if section != "Outputs":
+                    self._require(value, (section,), place)
+                if value in (None, "") or self._is_gap(value, place):
                     del part[section]
-                elif not isinstance(part.get(section, {}), dict):
-                    raise TemplateError("This must be a mapping.", (section,), *(place_of(part, section) or ("", 0)))
+                elif not isinstance(value, dict):
+                    raise TemplateError("This must be a mapping.", (section,), *(place or ("", 0)))
             template = _overlaid(template, part)
         return LinedDict(_pseudo_parameters(template))
 
@@ -121,37 +147,46 @@ class _ServiceCompiler:
         """Drops what only adds to resources that the framework makes and Trizone does not, such as log groups."""
         resources = template["Resources"]
         for name, extension in members(template.pop("extensions", None)).items():
-            if name in resources:
-                resources[name] = _overlaid(resources[name], extension)
+            if name in resources and extension:
+                resources[name] = _overlaid(resources[name], extension, levels=2)  # replaces whole properties
         for name, resource in list(resources.items()):
-            typeless = "Type" not in members(resource) and "KeySchema" not in members(
-                members(resource).get("Properties")
-            )
-            if self._is_gap(resource, place_of(resources, name)) or typeless:
+            self._require(resource, ("Resources", name), place_of(resources, name))
+            if resource == "" or _only_adds(resource):
                 del resources[name]
-        for resource in resources.values():
+        for resource in map(members, resources.values()):
             if "DependsOn" in resource:
                 resource["DependsOn"] = [each for each in listed(resource["DependsOn"]) if str(each) in resources]
-        if self._gaps and not any(each.get("Type") in (kinds.TABLE, kinds.GLOBAL_TABLE) for each in resources.values()):
-            raise self._gaps[-1]
+
+    def _tag(self, resources: LinedDict) -> None:
+        """CloudFormation gives a stack's tags to its tables, unless they have the same key."""
+        if self._is_gap(tags := self._of_provider("stackTags"), self._source.place(("provider", "stackTags"))):
+            return
+        for resource in map(members, resources.values() if members(tags) else ()):
+            properties = members(resource.get("Properties"))
+            holders = {kinds.TABLE: [properties], kinds.GLOBAL_TABLE: listed(properties.get("Replicas"))}
+            for holder in map(members, holders.get(str(resource.get("Type")), ())):
+                if not function_of(holder) and isinstance(own := holder.get("Tags") or [], list):
+                    taken = {str(members(each).get("Key")) for each in own}
+                    added = [{"Key": key, "Value": value} for key, value in tags.items() if key not in taken]
+                    holder["Tags"] = [*own, *self._variables.deep(added)]
 
     def _functions(self, written: dict[str, Any]) -> LinedDict:
-        resources, attempt = LinedDict(), self._variables.attempt
+        resources, attempt, deep = LinedDict(), self._variables.attempt, self._variables.deep
         for part in self._parts("functions"):
             for key in part:
                 function, place = attempt(part[key]), place_of(part, key)
                 if not isinstance(function, dict) or self._is_gap(function, place):
                     continue
-                prefix = _capitalised(key.replace("-", "Dash").replace("_", "Underscore"))
+                prefix = _capitalised(key[:MAX_NAME].replace("-", "Dash").replace("_", "Underscore"))
                 prefix = re.sub("[^A-Za-z0-9]", "", prefix)
                 logical_id = f"{prefix}LambdaFunction"
-                shared = {"Condition": attempt(function["condition"])} if function.get("condition") else {}
+                shared = {"Condition": function["condition"]} if function.get("condition") else {}
                 properties = self._function(key, function)
-                resources.put(logical_id, {"Type": kinds.FUNCTION, "Properties": properties, **shared}, place)
+                resources.put(logical_id, {"Type": kinds.FUNCTION, "Properties": properties, **deep(shared)}, place)
                 for stream, line in self._streams(function, place):
                     mapping = _mapping(stream, logical_id, written)
                     name = f"{prefix}EventSourceMappingDynamodb{_stream_name(stream.get('arn'))}"
-                    resources.put(name, {"Type": kinds.MAPPING, "Properties": mapping, **shared}, line)
+                    resources.put(name, {"Type": kinds.MAPPING, "Properties": mapping, **deep(shared)}, line)
                     self._environments[logical_id] = self._environment(function)
         return resources
 
@@ -228,13 +263,22 @@ def _capitalised(name: str) -> str:
     return name[:1].upper() + name[1:]
 
 
-def _overlaid(lower: Any, upper: Any) -> Any:
-    """Merges mappings at every level. Anything else in `upper` replaces what is below it."""
+def _only_adds(resource: Any) -> bool:
+    """Whether it has no type and is no table. Anything else without a type is refused later."""
+    properties = members(members(resource).get("Properties"))
+    is_table = is_unresolved(properties) or "KeySchema" in properties
+    return bool(members(resource)) and resource.keys() <= kinds.ATTRIBUTES and not is_table
+
+
+def _overlaid(lower: Any, upper: Any, levels: int = MAX_DEPTH) -> Any:
+    """Merges mappings. Anything else in `upper` replaces what is below it."""
+    if not levels:
+        return upper
     if not isinstance(lower, dict) or not isinstance(upper, dict) or function_of(lower) or function_of(upper):
         return upper
     result = LinedDict(lower)
     for key, value in upper.items():
-        result.put(key, _overlaid(lower.get(key), value), place_of(upper, key))
+        result.put(key, _overlaid(lower.get(key), value, levels - 1), place_of(upper, key))
     return result
 
 

@@ -6,14 +6,16 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from trizone.templates.document import MAX_DEPTH, LinedDict, LinedList, members, number_or_text, place_of
+from trizone.templates.document import MAX_DEPTH, FileLine, LinedDict, LinedList, members, number_or_text, place_of
 from trizone.templates.errors import TemplateError, TemplateLimitError, UnknownValueError, WorkAllowance
 from trizone.templates.files.reading import LoadOptions, ProjectFiles, read_bytes
 from trizone.templates.intrinsics import UNRESOLVED
 from trizone.templates.parameters import as_text
 
+MAX_WARNINGS: Final = 50
+
 _START: Final = re.compile(r"(\\?)\$\{(?=\s*[a-zA-Z][\w.-]{0,40}(?:\(|:(?!:)))")  # not ${Name} or ${AWS::Region}
-_SOURCE: Final = re.compile(r"([a-zA-Z][\w.-]*)(?:\((.*)\))?(?::(.*))?", re.DOTALL)
+_SOURCE: Final = re.compile(r"([a-zA-Z][\w.-]*)(?:\((.*)\))?", re.DOTALL)
 _DOTENV: Final = re.compile(r"""^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^#\r\n]*))""", re.M)
 _LITERALS: Final = {"true": True, "false": False, "null": None}
 _LOCAL_SOURCES: Final = ("self", "opt", "sls", "env", "param", "file")
@@ -59,6 +61,7 @@ class ServerlessVariables:
 
     def attempt(self, node: Any) -> Any:
         """As `shallow`, but a failure becomes a mark in the template, which fails only where it is needed."""
+        self._work.spend(())
         try:
             return self.shallow(node)
         except TemplateLimitError:
@@ -70,7 +73,7 @@ class ServerlessVariables:
 
     def deep(self, node: Any) -> Any:
         node = self.attempt(node)
-        self._work.spend((), 1, len(node) if isinstance(node, str) else 0)
+        self._work.spend((), 0, len(str(node)) if isinstance(node, str) or is_unresolved(node) else 0)
         if not isinstance(node, dict | list) or is_unresolved(node):
             return node
         if id(node) in self._copying or len(self._copying) > MAX_DEPTH // 2:
@@ -81,13 +84,21 @@ class ServerlessVariables:
             copy = LinedDict()
             for key, each in node.items():
                 self._work.spend((), 0, len(key))
-                copy.put(key, self.deep(each), place_of(node, key))
+                copy.put(key, self._member(each, place_of(node, key)), place_of(node, key))
         else:
             copy = LinedList()
             for at, each in enumerate(node):
                 copy.add(self.deep(each), place_of(node, at))
         self._copying.pop()
         return copy
+
+    def _member(self, node: Any, place: FileLine | None) -> Any:
+        try:
+            return self.deep(node)
+        except TemplateLimitError as error:
+            if place and not error.file:
+                error.file, error.line = place
+            raise
 
     def _below(self, node: Any, path: tuple[str, ...] | list[str]) -> Any:
         for step in path:
@@ -129,10 +140,13 @@ class ServerlessVariables:
 
     def _first_with_value(self, expression: str) -> Any:
         commas = [at for at in _outermost(expression, 0) if expression[at] == ","]
-        first = None
+        first, remote = None, ""
         for start, end in zip([-1, *commas], [*commas, len(expression)], strict=True):
             self._work.spend(())
             choice = expression[start + 1 : end].strip()
+            if remote and len(self._files.warnings) < MAX_WARNINGS:
+                self._files.warnings.append(f"{remote} comes from AWS or a plugin, so its fallback is used.")
+                remote = ""
             if choice in _LITERALS:
                 return _LITERALS[choice]
             if choice.startswith(("'", '"')):
@@ -143,17 +157,19 @@ class ServerlessVariables:
                 except UnknownValueError as error:
                     first = first or error
                     continue
-            if not (match := _SOURCE.fullmatch(choice)) or match.lastindex == 1:
+            colon = next((at for at in _outermost(choice, 0) if choice[at] == ":"), len(choice))
+            if not (match := _SOURCE.fullmatch(choice[:colon])) or match[1] == choice:
                 return number_or_text(choice)
             source = match[1]
             argument, address = (
-                as_text(self.shallow((each or "").strip())).strip("'\"") for each in match.groups()[1:]
+                as_text(self.shallow((each or "").strip())).strip("'\"") for each in (match[2], choice[colon + 1 :])
             )
             name = source + (f"({argument})" if argument else "") + (f":{address}" if address else "")
             if (value := self._given(name)) is not None or (
                 value := self._look_up(source, argument, address)
             ) is not None:
                 return value
+            remote = "" if source in _LOCAL_SOURCES else name[:255]
             first = first or UnknownValueError(
                 name, f"Trizone cannot resolve {name}: {self._why(source, argument)}", ()
             )
