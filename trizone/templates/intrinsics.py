@@ -84,7 +84,7 @@ class IntrinsicEvaluator:
             return self._dynamic(plain, path) if isinstance(plain, str) and "Fn::Join" not in path else plain
         except UnknownValueError as error:
             if self.secrets_read > secrets_read and _is_own_name(error, name, path):
-                error = UnknownValueError("", "Nothing is known by this name, which has a NoEcho value in it", path)
+                error = UnknownValueError("", "The name ****, made from a NoEcho value, is not known", path)
             if rescue is None:
                 raise error from None
             return rescue(error, path)
