@@ -56,18 +56,30 @@ class StackResource(msgspec.Struct, omit_defaults=True):
 
 
 class StackInput(msgspec.Struct, omit_defaults=True):
-    """What a caller deploys. `parameters` include defaults, and `hidden` names those with NoEcho."""
+    """What a caller deploys. `parameters` include defaults, and `hidden` names those with NoEcho.
+
+    `exposed` are the hidden ones that deployed resources or outputs refer to.
+    """
 
     template: str = ""
     parameters: dict[str, str] = {}
     hidden: list[str] = []
+    exposed: list[str] = []
     tags: dict[str, str] = {}
     capabilities: list[str] = []
     description: str = ""
 
     def hide(self, text: str) -> str:
-        """The text without the values of NoEcho parameters. Very short ones count only as whole words."""
-        values = {self.parameters.get(name, "") for name in self.hidden}
+        """A message without the values of NoEcho parameters."""
+        return self._masked(text, self.hidden)
+
+    def hide_in_value(self, text: str) -> str:
+        """A name or output without them. A function's password "test" must not spoil the table `test-orders`."""
+        return self._masked(text, self.exposed)
+
+    def _masked(self, text: str, names: list[str]) -> str:
+        """Very short values count only as whole words."""
+        values = {self.parameters.get(name, "") for name in names}
         for value in sorted(values | {part.strip() for each in values for part in each.split(",")}, key=len)[::-1]:
             if len(value) > 3:
                 text = text.replace(value, MASK)
@@ -138,7 +150,10 @@ class Stack(msgspec.Struct, omit_defaults=True):
         subject.status, subject.reason = status, self.input.hide(reason)[:REASON_LENGTH_MAX]
         names = (self.name, self.id, STACK_TYPE)
         if resource is not None:
-            names, resource.updated = (resource.logical_id, self.input.hide(resource.physical_id), resource.type), now
+            names, resource.updated = (
+                (resource.logical_id, self.input.hide_in_value(resource.physical_id), resource.type),
+                now,
+            )
         number = self.events[-1].number + 1 if self.events else 1
         self.events.append(StackEvent(number, now, *names, status, subject.reason, self.token))
         del self.events[:-EVENTS_KEPT]

@@ -41,7 +41,7 @@ class StepFailedError(Exception):
         self.resource = resource
 
 
-class HasItemsError(PropertyError):
+class ItemsKeptError(PropertyError):
     """The caller has asked to keep items."""
 
     def __init__(self, table: StackResource) -> None:
@@ -106,7 +106,7 @@ class StackOperation:
             if table.deletion_protection and not is_own_work:
                 raise PropertyError(PROTECTED)
             if self._keeps_items and await self.calls.patiently(partial(self.calls.has_items, resource)):
-                raise HasItemsError(resource)
+                raise ItemsKeptError(resource)
         if not is_own_work and (regions := await self.replicas(resource).protected()):
             raise PropertyError(f"{PROTECTED} It is protected in {', '.join(regions)}.")
 
@@ -150,7 +150,7 @@ class StackOperation:
                 await self.remove(resource, retains=retains)
             except StepFailedError as error:
                 left.append(f"{resource.logical_id}: {error}")
-                if not isinstance(error.__cause__, HasItemsError):
+                if not isinstance(error.__cause__, ItemsKeptError):
                     self.forget(resource)
         return " ".join(("Update successful. One or more resources could not be deleted.", *left)) if left else ""
 

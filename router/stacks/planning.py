@@ -115,9 +115,8 @@ def make_plan(
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
     plan.warnings = [wanted.hide(each) for each in plan.warnings]
     for change in plan.changes:
-        change.error, change.physical_id = (
-            stack.input.hide(wanted.hide(each)) for each in (change.error, change.physical_id)
-        )
+        change.error = stack.input.hide(wanted.hide(change.error))
+        change.physical_id = stack.input.hide_in_value(wanted.hide_in_value(change.physical_id))
     return plan, planner.doomed
 
 

@@ -10,7 +10,7 @@ from trizone.router.apis.cloudformation.descriptions import execution_status
 from trizone.router.apis.cloudformation.request import Body, PlannedInput, StackRequest
 from trizone.router.stacks.deployment import DeploymentOrder, StackDeployment
 from trizone.router.stacks.model import REVIEW, TABLE_TYPES, TOKENS_KEPT, ChangeSet, Stack, StackResource
-from trizone.router.stacks.operation import HasItemsError, StackOperation
+from trizone.router.stacks.operation import ItemsKeptError, StackOperation
 from trizone.router.stacks.planning import export_conflict, obsolete
 from trizone.router.stacks.table_provider import own_table
 
@@ -168,7 +168,7 @@ async def _operation(request: StackRequest, stack: Stack, doomed: list[StackReso
     keeps_items, calls = request.body.get("KeepItems", False), request.calls
     for each in doomed if keeps_items else ():
         if each.type in TABLE_TYPES and own_table(each, calls.site()) and await calls.has_items(each):
-            raise ApiError("TableHasItems", stack.input.hide(HasItemsError(each).message))
+            raise ApiError("TableHasItems", stack.input.hide(ItemsKeptError(each).message))
     stack.token = request.body.get("ClientRequestToken", "")
     if token := request.token():
         stack.tokens = dict([*stack.tokens.items(), (token, request.context.operation)][-TOKENS_KEPT:])

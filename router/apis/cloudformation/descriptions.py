@@ -40,7 +40,11 @@ async def list_stacks(request: StackRequest) -> Body:
 async def list_exports(request: StackRequest) -> Body:
     """ListExports."""
     exports = [
-        {"ExportingStackId": stack.id, "Name": stack.input.hide(each.export), "Value": stack.input.hide(each.value)}
+        {
+            "ExportingStackId": stack.id,
+            "Name": stack.input.hide_in_value(each.export),
+            "Value": stack.input.hide_in_value(each.value),
+        }
         for stack in await request.store.all()
         for each in stack.outputs
         if each.export
@@ -184,7 +188,7 @@ def _summary(stack: Stack) -> Body:
 
 
 def _stack(stack: Stack) -> Body:
-    hide = stack.input.hide
+    hide = stack.input.hide_in_value
     outputs = [
         {
             "OutputKey": each.key,
@@ -226,7 +230,7 @@ def _skipped(types: dict[str, str]) -> list[Body]:
 def _resource(stack: Stack, resource: StackResource, time: str = "LastUpdatedTimestamp") -> Body:
     return {
         "LogicalResourceId": resource.logical_id,
-        "PhysicalResourceId": stack.input.hide(resource.physical_id),
+        "PhysicalResourceId": stack.input.hide_in_value(resource.physical_id),
         "ResourceType": resource.type,
         "ResourceStatus": resource.status,
         "ResourceStatusReason": resource.reason or None,

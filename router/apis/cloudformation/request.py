@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -114,7 +115,7 @@ class StackRequest:
             if len(values.get(key, "")) > PARAMETER_LENGTH_MAX:
                 raise validation(f"The value of the parameter {key} has more than {PARAMETER_LENGTH_MAX:,} characters.")
         tags = tags_of(body["Tags"]) if "Tags" in body else previous.tags
-        return StackInput(text, values, sorted(hidden), tags, body.get("Capabilities", [])), document
+        return StackInput(text, values, sorted(hidden), tags=tags, capabilities=body.get("Capabilities", [])), document
 
     async def plan(self, stack: Stack, wanted: StackInput, document: TemplateDocument, seed: str) -> PlannedInput:
         """Resolve the template and plan it against the cluster as it is now."""
@@ -136,6 +137,7 @@ class StackRequest:
             template = StackTemplate(document, scope, given, exports.get)
             if template.unused:
                 raise validation(f"Parameters: [{', '.join(template.unused)}] do not exist in the template")
+            wanted.exposed = _referred(template, wanted.hidden)
             wanted.description = template.description[:1_024]
             check_size(replace(stack, input=wanted, events=[], resources={}), TEMPLATE_SHARE)
             return PlannedInput(wanted, template, *make_plan(stack, wanted, template, seed, site, others))
@@ -156,6 +158,14 @@ class StackRequest:
         ):
             with suppress(ApiError):
                 change.has_items = await self.calls.has_items(table)
+
+
+def _referred(template: StackTemplate, parameters: list[str]) -> list[str]:
+    """Those whose names appear in deployed resources or outputs."""
+    data = template.processed
+    parts = [data.get("Outputs"), *(data["Resources"][name] for name in template.resources)] if parameters else []
+    words = set(re.findall(r"\w+", repr(parts)))
+    return [name for name in parameters if name in words or not name.isalnum()]
 
 
 def template_error(error: TemplateError, wanted: StackInput) -> ApiError:

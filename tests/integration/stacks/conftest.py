@@ -1,3 +1,5 @@
+"""A cluster for all tests of stacks, and a stack for each."""
+
 import pytest
 
 from tests.integration.stacks.driver import StackDriver

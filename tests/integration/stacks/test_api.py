@@ -127,6 +127,11 @@ def test_values_with_noecho_are_never_shown(stack):
     assert [("****" in str(each), "hunter22" in str(each)) for each in shown] == [(True, False)] * 4
 
 
+def test_an_unused_secret_does_not_spoil_a_tables_name(stack):
+    stack.deploy({"Parameters": {"Secret": {"Type": "String", "NoEcho": True, "Default": "Orders"}}}, Orders=table())
+    assert [stack.physical()] == stack.tables()
+
+
 @pytest.mark.parametrize(
     ("members", "text"),
     [

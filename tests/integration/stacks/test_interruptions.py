@@ -115,6 +115,17 @@ def test_a_router_that_was_taken_for_dead_makes_no_further_request(stack, monkey
     assert (stack.deploy(**OLD), len(stack.tables())) == ("CREATE_FAILED", 1)
 
 
+def test_a_router_that_stops_records_the_interruption_at_once(stack, monkeypatch):
+    async def cancelled(*_):
+        asyncio.current_task().cancel()
+        await asyncio.Future()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(StackCalls, "invoke", cancelled)
+        execute(stack, OLD)
+    assert (stack.describe()["StackStatus"], stack.deploy(**OLD)) == ("CREATE_FAILED", "UPDATE_COMPLETE")
+
+
 def test_without_auto_admin_a_deletion_forgets_nothing(stack, monkeypatch):
     async def silent(_):
         return False
