@@ -52,10 +52,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 async def _drop(table: Table, context: RequestContext) -> Table:
     """With a fixed id, auto-admin must not delete another table that has taken the name meanwhile."""
-    version = 0
-    if context.fixed_id:
-        table = await find_table(table.name, context)
-        version = context.catalog.topology.tables[table.id].version
+    if not context.fixed_id:
+        return await context.catalog.changes.delete_table(table.name)
+    table = await find_table(table.name, context)
+    version = context.catalog.topology.tables[table.id].version
     try:
         return await context.catalog.changes.delete_table(table.name, version)
     except Conflict:
