@@ -11,6 +11,8 @@ import pytest
 from tests.support.launching import Up, finished, running, trizone_command
 from trizone import Cluster
 from trizone.__main__ import main, parser
+from trizone.cli.stacks.commands import template_words
+from trizone.cli.up import _add_environment
 from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
 
 TEMPLATE = """\
@@ -210,6 +212,12 @@ def test_up_deploys_before_the_seed_and_keeps_items(template, tmp_path):
     assert f"trizone stack deploy {template} --delete-items" in refused.stderr
     with running(*options) as up:
         up.line_with("is up to date")
+
+
+def test_the_container_takes_its_stack_from_a_variable(monkeypatch):
+    monkeypatch.setenv("TRIZONE_STACK", "/app/template.yaml")
+    _add_environment(given := parser().parse_args(["container", "--name", "shop"]))
+    assert (template_words(given), given.set) == (["/app/template.yaml", "--name=shop"], [])
 
 
 def test_released_abbreviations_stay():

@@ -38,7 +38,7 @@ def choose_stack(folder: Path, wanted: str | None) -> AssemblyStack:
         raise TemplateError("The assembly has no stack; run cdk synth.", file=str(folder))
     problem = f"has no stack {wanted}" if wanted and not chosen else "has several stacks"
     names = ", ".join(each.other_names[0] for each in chosen or stacks)
-    raise TemplateError(f"The assembly {problem}; choose one of {names}.", file=str(folder))
+    raise TemplateError(f"The assembly {problem}; choose one of {names} with --cdk-stack.", file=str(folder))
 
 
 def _stacks(files: ProjectFiles) -> Iterator[AssemblyStack]:

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.operations import OPERATIONS, asks_of
-from tests.support.samples.access import ORDERS, PREFIX, account, allow, check, deny, may, policy, topology
+from tests.support.samples.access import HERE, ORDERS, PREFIX, account, allow, check, deny, may, policy, topology
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser
@@ -19,7 +19,7 @@ from trizone.dynamo.table import Attachments, TableStream
 from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.credentials import Credentials, KnownKey
-from trizone.router.access.guard import Guard
+from trizone.router.access.guard import Guard, Principal
 
 KEY = {"pk": {"S": "ada"}, "sk": {"S": "1"}}
 
@@ -457,3 +457,18 @@ def test_permission_to_tag_a_table_does_not_cover_its_stream():
 def test_a_global_table_operation_is_authorized_on_its_table(operation):
     (ask,) = asks_of(operation, {"GlobalTableName": "orders"}, "us-east-1")
     assert (ask.resource, ask.table) == ("arn:aws:dynamodb:us-east-1:000000000000:table/orders", "orders")
+
+
+def test_another_regions_replica_is_judged_by_its_own_arn_and_policy() -> None:
+    def authorize(resource: str, **members: Any) -> None:
+        replica = replace(topology().table_named("Orders"), region="eu-west-1", **members)
+        caller = Principal(ACCESS_KEY, account(allow(resource=resource)), HERE)
+        guard.authorize(caller, OPERATIONS["UpdateTable"], {"TableName": "Orders"}, final=True, replica=replica)
+
+    guard = Guard("enforce", Credentials(dict, None, [], lambda: NOW), "us-east-1", lambda: NOW, topology)
+    there = ORDERS.replace("us-east-1", "eu-west-1")
+    authorize(there)
+    with pytest.raises(ApiError, match="no identity-based policy"):
+        authorize(ORDERS)
+    with pytest.raises(ApiError, match="deny in a resource-based policy"):
+        authorize(there, resource_policy=policy(deny() | {"Principal": "*"}))
