@@ -51,7 +51,8 @@ class DestinationTrimming(StreamTrimming):
 
     def expire(self, before_ms: int) -> bytes | None:
         """As for any stream, with a shorter retention on a nearly full disk, unless another one keeps the rows."""
-        is_alone = sum(not each.end for each in self.hosted.partition.readers.streams.values()) <= 1
+        streams = self.hosted.partition.readers.streams  # in a sealed partition, all have ended together
+        is_alone = sum(each.end == streams[self.reader.id].end for each in streams.values()) == 1
         if is_alone and self._is_low_on_space(self.hosted):
             before_ms = max(before_ms, int((self._clock.wall() - LOW_SPACE_RETENTION_SECONDS) * 1000))
         return super().expire(before_ms)

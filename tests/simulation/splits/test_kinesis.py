@@ -157,10 +157,12 @@ def test_low_space_loses_no_change_that_the_tables_stream_keeps_anyway(kinesis):
         await begin(table)
         kinesis.is_down = True
         await table.write(ITEMS)
+        await table.split(*table.partitions())
+        await table.write(ITEMS)
         with patch.object(DiskSpace, "is_low", True):
             await asyncio.sleep(135)
         kinesis.is_down = False
-        await table.regions.until(lambda: all(1 in versions(kinesis)[name] for name in table.written))
+        await table.regions.until(lambda: all({1, 2} <= set(versions(kinesis)[name]) for name in table.written))
 
     run_splitting(story, EAST)
 
