@@ -39,7 +39,13 @@ class StreamReader:
         while ready := [shard for shard in self._ready() if shard not in seen]:
             seen.update(ready)
             for shard in ready:
-                records, following = self._page(shard)
+                try:
+                    records, following = self._page(shard)
+                except Exception:
+                    self._reads_left = 0
+                    if shard not in self._ready():  # it has expired since it was listed
+                        continue
+                    raise
                 for record in records:
                     yield shard, record
                     self.checkpoints[shard] = record["dynamodb"]["SequenceNumber"]

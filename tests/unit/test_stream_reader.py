@@ -74,3 +74,11 @@ def test_shards_are_listed_rarely_but_late_children_are_found():
     stream.shards["c"], stream.calls = ("a", [2], False), []
     assert [number for _ in range(30) for number in numbers(reader)] == [2]
     assert stream.calls.count("DescribeStream") == 3  # the pages of one listing
+
+
+def test_a_shard_that_expires_after_it_was_listed_is_passed_over():
+    stream = family()
+    reader = StreamReader(stream.send, "arn")
+    assert list(numbers(reader)) == [1, 2]
+    del stream.shards["z"]
+    assert list(numbers(reader)) == [4, 5]
