@@ -364,7 +364,7 @@ spec:
             summary: "{{ $labels.target }} is {{ $value | humanizeDuration }} behind the changes of {{ $labels.table }}"
             runbook_url: docs/using/troubleshooting.md#trizonetriggerlag
         - alert: TrizoneTriggerDropsRecords
-          expr: sum by (kind, table, target, mapping) (increase(trizone_router_trigger_records_dropped_total[15m])) > 0
+          expr: sum by (kind, table, target, mapping) (increase(trizone_router_trigger_failures_total[15m])) > 0
           labels: { severity: ticket }
           annotations:
             summary: "Changes of {{ $labels.table }} were given up and will not reach {{ $labels.target }}"

@@ -19,6 +19,7 @@ _LABELS: Final = ("kind", "table", "target", "mapping")
 _COUNTERS: Final = {
     "handled": ("records_handled", "Records that this router has delivered."),
     "dropped": ("records_dropped", "Records that this router has given up."),
+    "failures": ("failures", "Failure records: batches that were given up, and records that expired unread."),
     "failed_calls": ("failed_calls", "Calls of the function or of Kinesis that failed."),
 }
 
@@ -39,7 +40,7 @@ def trigger_metrics(runners: Sequence[ConsumerRunner], topology: Topology) -> It
         for field, count in consumer.counts().items():
             counters[field].add_metric(labels, count)
         if (term := consumer.term) is not None:
-            owned[kind] += mapping.enabled
+            owned[kind] += mapping.enabled and term.lease.is_held
             lag.add_metric(labels, term.lag_s())
     destinations = (record.table.destination for record in topology.tables.values())
     enabled = {

@@ -773,7 +773,7 @@ tests:
   - name: TrizoneTriggerDropsRecords fires
     interval: 1m
     input_series:
-      - { series: 'trizone_router_trigger_records_dropped_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x5 1x20" }
+      - { series: 'trizone_router_trigger_failures_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "0x5 1x20" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneTriggerDropsRecords
@@ -785,7 +785,7 @@ tests:
   - name: TrizoneTriggerDropsRecords stays silent
     interval: 1m
     input_series:
-      - { series: 'trizone_router_trigger_records_dropped_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "7x5 0x20" }
+      - { series: 'trizone_router_trigger_failures_total{instance="r1",kind="lambda",table="orders",target="count",mapping="m"}', values: "7x5 0x20" }
     alert_rule_test:
       - eval_time: 10m
         alertname: TrizoneTriggerDropsRecords

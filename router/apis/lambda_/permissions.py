@@ -38,11 +38,7 @@ def on_mappings(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]:
         function = function_arn(body["FunctionName"], arns) if "FunctionName" in body else mapping.function_arn
         if function != mapping.function_arn:
             yield _with_function(action, mapping_arn(uuid, arns), function)
-        if (
-            function != mapping.function_arn
-            or "FilterCriteria" in body
-            or (body.get("Enabled") and not mapping.enabled)
-        ):
+        if function != mapping.function_arn or "FilterCriteria" in body or body.get("Enabled"):
             yield from _reading(mapping.stream_arn, arns)
 
 

@@ -37,7 +37,7 @@ def test_counters_outlast_terms_and_end_with_their_mapping():
             api.update_event_source_mapping(UUID=uuid, Enabled=False)
             eventually(lambda: "lag_seconds" not in scraped(site))
         counts = {"records_handled_total": 2, "records_dropped_total": 1, "failed_calls_total": 1}
-        assert scraped(site) == {"enabled": 0, "owned": 0, **counts}
+        assert scraped(site) == {"enabled": 0, "owned": 0, "failures_total": 1, **counts}
         server.functions["count"] = lambda _: 1 / 0
         api.update_event_source_mapping(UUID=uuid, Enabled=True, MaximumRetryAttempts=-1)
         site.client.put_item(TableName=table, Item=key("stuck"))

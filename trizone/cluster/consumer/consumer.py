@@ -64,10 +64,10 @@ class StreamConsumer:
         await self._hand_over(FINISH_S)
 
     def counts(self) -> dict[str, int]:
-        """`handled`, `dropped` and `failed_calls`, summed over all its terms."""
+        """`handled`, `dropped`, `failures` and `failed_calls`, summed over all its terms."""
         return {
             name: self._earlier_counts.get(name, 0) + (getattr(self._last_term, name) if self._last_term else 0)
-            for name in ("handled", "dropped", "failed_calls")
+            for name in ("handled", "dropped", "failures", "failed_calls")
         }
 
     async def _serve_each_version(self) -> None:
