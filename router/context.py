@@ -50,6 +50,8 @@ class RequestContext(msgspec.Struct, kw_only=True):
     background: Tasks | None = None
     fixed_id: str = ""
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
+    held_s: float = 0.0
+    """How long the answer was held back on purpose, which does not make the request slow."""
     _once: bytes = b""
 
     def new_id(self) -> str:

@@ -414,6 +414,9 @@ class _RequestHandler:
             told |= {"node_seconds": self.node_ms / 1000, "elsewhere_seconds": round(seconds - self.node_ms / 1000, 3)}
         return told
 
+    def _held_s(self) -> float:
+        return self.context.held_s if hasattr(self, "context") else 0.0
+
     def _table(self) -> str:
         """The table that the request names, "" if it names none, several, or anything else."""
         name = self.body.get("TableName", "")
@@ -426,7 +429,7 @@ class _RequestHandler:
         if received.waited or received.has_left:
             gateway._executor.clients.pop(self.request_id, None)
         gateway._observer.answered(self.name, self._table(), answer.status, error, seconds + received.waited)
-        if seconds >= gateway._slow_seconds:
+        if seconds >= gateway._slow_seconds and seconds - self._held_s() >= gateway._slow_seconds:
             gateway._slow_log.add(self._began + seconds, partial(self._slow_line, answer.status, error, seconds))
         if gateway._feed.watched:
             self._record(answer, error, message, seconds + received.waited)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
@@ -22,6 +23,7 @@ OUTAGE_S: Final = 20.0
 """How long one step waits for a part of the cluster. It covers an election."""
 PAUSE_MIN_S: Final = 0.02
 PAUSE_MAX_S: Final = 1.0
+TEMPLATES_WAITING_MAX: Final = 100
 
 _BUSY_TYPES: Final = ("ResourceInUseException", "ThrottlingException", "ProvisionedThroughputExceededException")
 _GONE_TYPES: Final = ("ObjectNotFoundException", "PolicyNotFoundException", "ResourceNotFoundException")
@@ -30,14 +32,27 @@ _BUSY_TEXTS: Final = ("Only 1 online index", "ContributorInsights Status must be
 _T = TypeVar("_T")
 
 
+_places = threading.Semaphore(TEMPLATES_WAITING_MAX)  # the routers of one process share the threads
+
+
 @cache
-def _thread() -> ThreadPoolExecutor:
-    return ThreadPoolExecutor(1, "stacks")
+def _thread(name: str) -> ThreadPoolExecutor:
+    return ThreadPoolExecutor(1, name)
 
 
 async def aside(work: Callable[[], _T]) -> _T:
-    """Compute on one other thread, so that templates do not stall the router's clients."""
-    return await asyncio.get_running_loop().run_in_executor(_thread(), work)
+    """Compute for a running operation on another thread, so that the router's clients are not stalled."""
+    return await asyncio.get_running_loop().run_in_executor(_thread("stacks"), work)
+
+
+async def in_turn(work: Callable[[], _T]) -> _T:
+    """As `aside`, for a request's template. Running operations do not wait behind these. Raises ApiError."""
+    if not _places.acquire(blocking=False):
+        raise ApiError("Throttling", "Rate exceeded: too many templates are waiting to be read.")
+    try:
+        return await asyncio.get_running_loop().run_in_executor(_thread("templates"), work)
+    finally:
+        _places.release()
 
 
 class StackCalls:

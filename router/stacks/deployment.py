@@ -12,7 +12,16 @@ from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.calls import aside
 from trizone.router.stacks.model import REVIEW, TABLE_TYPES, StackInput, StackPlan, StackResource
 from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
-from trizone.router.stacks.planning import PROVIDERS, Decision, decide, is_same, outputs_of, redefined, values_of
+from trizone.router.stacks.planning import (
+    PROVIDERS,
+    Decision,
+    decide,
+    is_same,
+    obsolete,
+    outputs_of,
+    redefined,
+    values_of,
+)
 from trizone.router.stacks.table_requests import STAGES
 from trizone.templates.kinds import MAPPING
 from trizone.templates.stack import StackTemplate
@@ -42,7 +51,8 @@ class StackDeployment:
 
     async def begin(self) -> bool:
         """As `StackOperation.begin`."""
-        self._stack.input, self._stack.disable_rollback = self._order.wanted, self._order.on_failure == "DO_NOTHING"
+        self._stack.input = self._order.wanted.after(self._input_before)
+        self._stack.disable_rollback = self._order.on_failure == "DO_NOTHING"
         self._stack.imports = sorted({*self._stack.imports, *self._order.template.imports})
         return await self._operation.begin(f"{self._verb}_IN_PROGRESS", self._run)
 
@@ -59,7 +69,9 @@ class StackDeployment:
         stack.skipped, stack.imports = self._order.plan.skipped, template.imports
         if self._verb == "UPDATE":
             report("UPDATE_COMPLETE_CLEANUP_IN_PROGRESS")
-        report(f"{self._verb}_COMPLETE", await self._operation.clean_up(kept))
+        report(f"{self._verb}_COMPLETE", await self._operation.clean_up(template))
+        if not obsolete(stack, template):
+            stack.input = self._order.wanted
 
     async def _apply(self) -> None:
         operation = self._operation
@@ -158,6 +170,11 @@ class StackDeployment:
 
     async def _unmake(self, undo: Decision) -> None:
         resource, site = undo.resource, self._calls.site()
+        for twin in self._stack.resources.values():
+            if twin.is_created and is_same(twin, resource):  # a target or policy that only got another logical id
+                self._operation.forget(resource)
+                await self._converge(redefined(replace(twin, definition=resource.definition), twin.definition))
+                return
         retains = undo.old is None and resource.deletion_policy == "Retain" and self._order.retains_on_create
         retains = retains and PROVIDERS[resource.type].exists(resource, site)
         await self._operation.remove(resource, retains=retains, is_own_work=True)

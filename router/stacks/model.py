@@ -58,16 +58,23 @@ class StackResource(msgspec.Struct, omit_defaults=True):
 class StackInput(msgspec.Struct, omit_defaults=True):
     """What a caller deploys. `parameters` include defaults, and `hidden` names those with NoEcho.
 
-    `exposed` are the hidden ones that deployed resources or outputs refer to.
+    `exposed` are the hidden ones that deployed resources or outputs refer to. `former` are the values of such
+    parameters in earlier inputs, which names and outputs have until an update is complete.
     """
 
     template: str = ""
     parameters: dict[str, str] = {}
     hidden: list[str] = []
     exposed: list[str] = []
+    former: list[str] = []
     tags: dict[str, str] = {}
     capabilities: list[str] = []
     description: str = ""
+
+    def after(self, before: StackInput) -> StackInput:
+        """This input, which also hides the secrets of the one before it."""
+        values = (before.parameters.get(name, "") for name in before.exposed)
+        return msgspec.structs.replace(self, former=sorted({*before.former, *values}))
 
     def hide(self, text: str) -> str:
         """A message without the values of NoEcho parameters."""
@@ -79,11 +86,11 @@ class StackInput(msgspec.Struct, omit_defaults=True):
 
     def _masked(self, text: str, names: list[str]) -> str:
         """Very short values count only as whole words."""
-        values = {self.parameters.get(name, "") for name in names}
+        values = {self.parameters.get(name, "") for name in names}.union(self.former)
         for value in sorted(values | {part.strip() for each in values for part in each.split(",")}, key=len)[::-1]:
             if len(value) > 3:
                 text = text.replace(value, MASK)
-            elif value:
+            elif value and value in text:
                 text = re.sub(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", MASK, text)
         return text
 

@@ -21,8 +21,8 @@ from trizone.router.stacks.other_replicas import OtherReplicas
 from trizone.router.stacks.planning import PROVIDERS, is_same, obsolete
 from trizone.router.stacks.provider import Step
 from trizone.router.stacks.store import StackStore
-from trizone.router.stacks.table_provider import PROTECTED, own_table, unprotect
-from trizone.templates.stack import TemplateError
+from trizone.router.stacks.table_provider import PROTECTED, bare, own_table, unprotect
+from trizone.templates.stack import StackTemplate, TemplateError
 
 RENEW_S: Final = LEASE_S / 5
 LAST_WORD_S: Final = 1.0
@@ -66,9 +66,12 @@ class StackOperation:
         stack.generation += 1
         stack.updated = self._clock.wall()
         self.report(status, "User Initiated")
-        if not await self._store.save(stack):
+        # A save of unknown outcome is repeated: it may have taken the stack, which nobody would then work on.
+        if not await self.calls.patiently(partial(self._store.save, stack)):
             return False
+        began = self._clock.boottime()
         await asyncio.wait([background.essential(self._run(work))], timeout=STACK_HOLD_S)
+        self.calls.context.held_s = self._clock.boottime() - began
         return True
 
     def report(self, status: str, reason: str = "", resource: StackResource | None = None) -> None:
@@ -113,6 +116,11 @@ class StackOperation:
     async def remove(self, resource: StackResource, *, retains: bool = False, is_own_work: bool = False) -> None:
         """Delete or retain a resource, and forget it. Raises as `attempt` does."""
 
+        async def check_again() -> None:
+            """Before each attempt, because items may arrive while replicas are removed or the table is busy."""
+            await self.check_deletable(resource)
+            await self.save()
+
         async def delete() -> None:
             await self.calls.patiently(self.calls.confirm)
             await self.check_deletable(resource, is_own_work=is_own_work)
@@ -120,10 +128,13 @@ class StackOperation:
             if is_own_work and resource.type in TABLE_TYPES:
                 await self.replicas(resource).unprotect()
                 steps.insert(0, partial(unprotect, resource))
+            if resource.type not in TABLE_TYPES:
+                await self.run_steps(resource, steps)
+                return
+            if (rest := bare(resource.definition)) not in (resource.definition, *resource.earlier):
+                resource.earlier = [*(resource.earlier or [resource.definition]), rest]  # an update restores the others
             await self.run_steps(resource, steps[:-1])
-            if resource.type in TABLE_TYPES:
-                await self.check_deletable(resource)  # the removal of replicas may have taken long
-            await self.run_steps(resource, steps[-1:])
+            await self.calls.run(steps[-1], resource, check_again)
 
         if retains:
             self.report("DELETE_SKIPPED", "", resource)
@@ -139,11 +150,11 @@ class StackOperation:
         if self.stack.resources.get(resource.logical_id) is resource:
             del self.stack.resources[resource.logical_id]
 
-    async def clean_up(self, kept: dict[str, StackResource]) -> str:
+    async def clean_up(self, template: StackTemplate) -> str:
         """Delete what an update has replaced or removed. As on AWS, a failure leaves the resource outside the stack."""
-        left = []
-        for resource, retains in obsolete(self.stack, kept):
-            if any(is_same(resource, each) for each in kept.values()):
+        left, kept = [], [self.stack.resources[name] for name in template.resources]
+        for resource, retains in obsolete(self.stack, template):
+            if any(is_same(resource, each) for each in kept):
                 self.forget(resource)
                 continue
             try:
@@ -156,7 +167,7 @@ class StackOperation:
 
     async def delete_stack(self, retained: Collection[str] = (), *, is_forced: bool = False) -> None:
         """Delete nothing unless every table may go. `is_forced` retains the resources that cannot."""
-        doomed = [(each, retains or each.logical_id in retained) for each, retains in obsolete(self.stack, {})]
+        doomed = [(each, retains or each.logical_id in retained) for each, retains in obsolete(self.stack)]
         failed = []
         await self.calls.patiently(self.calls.confirm)
         for resource in () if is_forced else (each for each, retains in doomed if not retains):
@@ -208,12 +219,12 @@ class StackOperation:
                 await self.save()
 
     async def _give_up(self, reason: str) -> None:
-        """If this cannot be stored either, the lease lapses."""
-        if self.stack.is_busy:
+        """Work that has ended keeps its result. If that cannot be stored either, the lease lapses."""
+        if self.stack.is_busy or self.stack.status == "DELETE_COMPLETE":
             self.stack.interrupt(self._clock.wall(), reason)
-            with suppress(ApiError, TimeoutError):
-                async with asyncio.timeout(LAST_WORD_S):
-                    await self._store.save(self.stack)
+        with suppress(ApiError, TimeoutError):
+            async with asyncio.timeout(LAST_WORD_S):
+                await self._store.save(self.stack)
 
 
 def summary(verb: str, failed: list[StackResource]) -> str:

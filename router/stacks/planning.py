@@ -26,7 +26,7 @@ from trizone.router.stacks.model import (
 )
 from trizone.router.stacks.provider import Provider, Site
 from trizone.router.stacks.scaling_provider import PolicyProvider, TargetProvider
-from trizone.router.stacks.table_provider import ReplicaProvider, TableProvider, own_table
+from trizone.router.stacks.table_provider import ReplicaProvider, TableProvider, check_new_replicas, own_table
 from trizone.templates import kinds
 from trizone.templates.stack import Deployed, StackTemplate, TemplateError
 
@@ -111,7 +111,7 @@ def make_plan(
         plan.warnings += [f"The output {key} is left out: {why}." for key, why in template.outputs(deployed)[1].items()]
         if reason := export_conflict(stack, outputs, others):
             raise TemplateError(reason, ("Outputs",))
-        is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[])
+        is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[], former=[])
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
     plan.warnings = [wanted.hide(each) for each in plan.warnings]
     for change in plan.changes:
@@ -133,10 +133,19 @@ def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack
     return ""
 
 
-def obsolete(stack: Stack, kept: Mapping[str, object]) -> list[tuple[StackResource, bool]]:
-    """The resources to delete if only these logical ids stay, and whether each is retained. Tables come last."""
+def obsolete(stack: Stack, template: StackTemplate | None = None) -> list[tuple[StackResource, bool]]:
+    """The resources to delete if only the template's stay, and whether each is retained. Tables come last.
+
+    What an unfinished replacement has left is also retained by today's UpdateReplacePolicy, or by its own
+    DeletionPolicy if its logical id goes.
+    """
+    kept = {name: each.update_replace_policy for name, each in template.resources.items()} if template else {}
+    replaced = [
+        (each, {each.replace_policy, kept.get(each.logical_id, each.deletion_policy)} != {"Delete"})
+        for each in stack.replaced
+    ]
     removed = [(each, each.deletion_policy != "Delete") for name, each in stack.resources.items() if name not in kept]
-    found = [*((each, each.replace_policy != "Delete") for each in stack.replaced), *removed]
+    found = [*replaced, *removed]
     found.reverse()
     return sorted(found, key=lambda each: each[0].type in TABLE_TYPES)
 
@@ -163,7 +172,7 @@ class _Planner:
         self.plan.changes.append(change)
 
     def remove_others(self) -> None:
-        for resource, retains in obsolete(self._stack, self._template.resources):
+        for resource, retains in obsolete(self._stack, self._template):
             if any(is_same(resource, each) for each in self.resources.values()) and resource in self._stack.replaced:
                 continue
             change = ResourceChange("Remove", resource.logical_id, resource.type, resource.physical_id)
@@ -185,6 +194,8 @@ class _Planner:
             if not is_same(old, resource):
                 change.replaces = True
                 self._drop(change, old, retains=resource.replace_policy != "Delete")
+            elif resource.type in TABLE_TYPES:
+                check_new_replicas(old, resource.definition, self._site)
         if not resource.is_settled:
             self._check_name(resource)
             self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
@@ -192,7 +203,11 @@ class _Planner:
         return resource != current
 
     def _check_name(self, table: StackResource) -> None:
-        for other in self.resources.values() if table.type in TABLE_TYPES else ():
+        if table.type not in TABLE_TYPES:
+            return
+        namesakes = (each for each in self._stack.resources.values() if each.physical_id == table.physical_id)
+        live = [each for each in namesakes if not is_same(each, table) and own_table(each, self._site)]
+        for other in (*self.resources.values(), *live):
             if other.type in TABLE_TYPES and other.physical_id == table.physical_id:
                 raise PropertyError(f"{table.physical_id} already exists in stack as {other.logical_id}.", "TableName")
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import zlib
 from base64 import b64decode, b64encode
+from collections.abc import AsyncIterator
 from typing import Final, TypeVar
 
 import msgspec
@@ -26,6 +27,9 @@ CHANGE_SETS_KEPT: Final = 20
 """Of each stack. A new one drops the oldest, since every deployment without changes leaves one behind."""
 ROW_BYTES_MAX: Final = 400_000
 """Compressed; within the size of an item."""
+GROWING_SHARE: Final = 0.85
+"""Of a row, while a deployment adds to it. The rest lets every stored stack be rolled back and deleted."""
+PAGE_ROWS: Final = 25
 
 _STACK: Final = "stack "
 _CHANGE_SET: Final = "change set "
@@ -47,9 +51,13 @@ class StackStore:
         return await self._alive(_decode(item, Stack)) if item else None
 
     async def all(self) -> list[Stack]:
-        """The stacks that are not deleted, by name."""
-        stacks = await self._list(self._stacks, _STACK, Stack, 2 * STACKS_MAX)
-        return [await self._alive(stack) for stack in reversed(stacks)]
+        """The stacks that are not deleted, by name. To save memory, they lack their templates, resources and events."""
+        found = []
+        async for item in _items(self._stacks, _STACK, 2 * STACKS_MAX):
+            stack = await self._alive(_decode(item, Stack))
+            stack.input.template, stack.resources, stack.replaced, stack.events = "", {}, [], []
+            found.append(stack)
+        return found[::-1]
 
     async def deleted(self) -> list[Stack]:
         """The most recently deleted stacks, newest first."""
@@ -58,7 +66,7 @@ class StackStore:
     async def prepare_new(self) -> None:
         """Make the table, and check that there is room for another stack."""
         await self._stacks.create_table(Feature.STACKS)
-        if len(await self._stacks.last(STACKS_MAX, _STACK)) >= STACKS_MAX:
+        if sum([1 async for _ in _items(self._stacks, _STACK, STACKS_MAX)]) >= STACKS_MAX:
             raise limit_exceeded(f"A region may have {STACKS_MAX} stacks; delete one first.")
 
     async def save(self, stack: Stack) -> bool:
@@ -68,7 +76,7 @@ class StackStore:
         """
         self._count += 1
         stack.saved, revision = self._context.clock.wall(), f"{self._writer}{self._count:012}"
-        fields: Item = {"revision": {"S": revision}, **_encode(msgspec.structs.replace(stack, revision=revision))}
+        fields: Item = {"revision": {"S": revision}, **_fit(stack, revision)}
         values: Item = {":known": {"S": stack.revision}, ":own": {"S": self._writer}, ":new": {"S": revision}}
         condition = "revision = :known OR revision BETWEEN :own AND :new"
         condition += "" if stack.revision else " OR attribute_not_exists(revision)"
@@ -80,7 +88,7 @@ class StackStore:
         """Free the name of a stack that has no resources left. It can still be described by its ARN."""
         await self.drop_change_sets(stack, await self.change_sets(stack))
         remains = msgspec.structs.replace(stack, input=msgspec.structs.replace(stack.input, template=""))
-        await self._deleted.put(f"{_STACK}{stack.updated:017.3f} {stack.id}", _encode(remains))
+        await self._deleted.put(f"{_STACK}{stack.updated:017.3f} {stack.id}", _fit(remains, remains.revision))
         await self._stacks.delete(_STACK + stack.name, "begins_with(revision, :own)", {":own": {"S": self._writer}})
         rows = await self._deleted.last(2 * DELETED_KEPT, _STACK)
         await self._deleted.delete_all(row["name"]["S"] for row in rows[DELETED_KEPT:])
@@ -117,11 +125,7 @@ class StackStore:
         return stack
 
     async def _list(self, rows: InternalRows, prefix: str, kind: type[_Row], limit: int) -> list[_Row]:
-        found = []
-        for item in await rows.last(limit, prefix) if await rows.has_table() else ():
-            found.append(_decode(item, kind))
-            await asyncio.sleep(0)  # other requests go on
-        return found
+        return [_decode(item, kind) async for item in _items(rows, prefix, limit)]
 
     def _rows(self, group: str) -> InternalRows:
         return InternalRows(self._context, "stacks", "group", group)
@@ -135,8 +139,32 @@ def check_size(row: Stack | ChangeSet, share: float = 1.0) -> bytes:
     return packed
 
 
-def _encode(row: Stack | ChangeSet) -> Item:
-    return {"body": {"B": b64encode(check_size(row)).decode()}}
+async def _items(rows: InternalRows, prefix: str, limit: int) -> AsyncIterator[Item]:
+    """In descending order, with few in memory."""
+    before = ""
+    for _ in range(0, limit, PAGE_ROWS) if await rows.has_table() else ():
+        for item in (page := await rows.last(PAGE_ROWS, prefix, before))[:limit]:
+            yield item
+            await asyncio.sleep(0)  # other requests go on
+        if len(page) < PAGE_ROWS:
+            return
+        before, limit = page[-1]["name"]["S"], limit - PAGE_ROWS
+
+
+def _fit(stack: Stack, revision: str) -> Item:
+    """The stack's fields. It loses its older events if it needs their room."""
+    share = GROWING_SHARE if stack.status in ("CREATE_IN_PROGRESS", "UPDATE_IN_PROGRESS") else 1.0
+    while True:
+        try:
+            return _encode(msgspec.structs.replace(stack, revision=revision), share)
+        except ApiError:
+            if len(stack.events) <= 1:
+                raise
+            del stack.events[: len(stack.events) // 2]
+
+
+def _encode(row: Stack | ChangeSet, share: float = 1.0) -> Item:
+    return {"body": {"B": b64encode(check_size(row, share)).decode()}}
 
 
 def _decode(item: Item, kind: type[_Row]) -> _Row:

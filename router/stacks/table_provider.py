@@ -87,8 +87,8 @@ class TableProvider(Provider):
         return (*first, *(partial(_on_live, each, resource) for each in requests.STAGES[stage]))
 
     def deletion(self, resource: StackResource) -> Iterable[Step]:
-        bare = {name: value for name, value in resource.definition.items() if name not in ("Replicas", "Scaling")}
-        alone = replace(resource, definition=bare, earlier=[*resource.earlier, resource.definition], is_created=True)
+        earlier = [*resource.earlier, resource.definition]
+        alone = replace(resource, definition=bare(resource.definition), earlier=earlier, is_created=True)
         parts = (requests.auto_scaling, requests.old_replicas, requests.settled_replicas)
         return (*(partial(_on_live, each, alone, may_be_gone=True) for each in parts), *super().deletion(resource))
 
@@ -101,6 +101,19 @@ def own_table(resource: StackResource, site: Site) -> Table | None:
     """The table that the stack has created."""
     table = site.table(resource.physical_id, resource.fixed_id)
     return None if table is None or table.status == "DELETING" else table
+
+
+def check_new_replicas(old: StackResource, new: Definition, site: Site) -> None:
+    """Raises PropertyError for a replica that somebody else has made, since a rollback would delete it."""
+    known = {region for each in (old.definition, *old.earlier) for region in each.get("Replicas", ())}
+    for region in new.get("Replicas", ()):
+        if region not in known and (table := own_table(old, site)) is not None and is_replica(table, region):
+            raise _foreign_replica(table.name, region, "Replicas")
+
+
+def bare(definition: Definition) -> Definition:
+    """What is left of a table just before its deletion."""
+    return {name: value for name, value in definition.items() if name not in ("Replicas", "Scaling")}
 
 
 def unprotect(resource: StackResource, site: Site) -> Requests:
@@ -162,6 +175,10 @@ def _taken(name: str) -> PropertyError:
     return PropertyError(f"The table {name} already exists, and this stack did not create it.", "TableName")
 
 
+def _foreign_replica(name: str, region: str, member: str) -> PropertyError:
+    return PropertyError(f"The table {name} has a replica in {region} that this stack did not create.", member)
+
+
 class ReplicaProvider(Provider):
     """Its fixed id is the TableId of the table that it replicates."""
 
@@ -172,7 +189,7 @@ class ReplicaProvider(Provider):
     def identify(self, logical_id: str, definition: Definition, new_id: str, site: Site) -> tuple[str, str]:
         name, region = definition["TableName"], definition["Region"]
         if (table := site.topology.table_named(name)) is not None and is_replica(table, region):
-            raise PropertyError(f"The table {name} has a replica in {region} that this stack did not create.", "Region")
+            raise _foreign_replica(name, region, "Region")
         return f"{name}-{region}", site.table_id(name)
 
     def exists(self, resource: StackResource, site: Site) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 from trizone.dynamo.errors import ApiError, validation
@@ -28,7 +29,7 @@ async def create_stack(request: StackRequest) -> Body:
         raise _exists(request)
     stack, seed = _new_stack(request), request.context.new_id()
     stack.is_protected = body.get("EnableTerminationProtection", False)
-    planned = await request.plan(stack, *await request.input(stack.input), seed)
+    planned = await request.plan(stack, await request.input(stack.input), seed)
     await request.store.prepare_new()
     if not await _deploy(request, stack, planned, seed, body.get("OnFailure", "")):
         raise _exists(request)
@@ -40,7 +41,7 @@ async def update_stack(request: StackRequest) -> Body:
     stack, seed = await request.stack(), request.context.new_id()
     if not _is_repeated(request, stack):
         _check_updatable(stack)
-        planned = await request.plan(stack, *await request.input(stack.input), seed)
+        planned = await request.plan(stack, await request.input(stack.input), seed)
         if planned.plan.is_empty:
             raise validation("No updates are to be performed.")
         stack.change_set = ""
@@ -63,11 +64,11 @@ async def delete_stack(request: StackRequest) -> Body:
             f"Invalid operation on stack [{stack.id}]. When you delete a stack, specify which resources to retain only "
             "when the stack is in the DELETE_FAILED state."
         )
-    if unknown := set(retained) - {each.logical_id for each, _ in obsolete(stack, {})}:
+    if unknown := set(retained) - {each.logical_id for each, _ in obsolete(stack)}:
         raise validation(f"The stack has no resource {min(unknown)} to retain.")
     if any(each.export for each in stack.outputs) and (reason := export_conflict(stack, [], await request.others())):
         raise validation(stack.input.hide(reason))
-    doomed = [each for each, retains in obsolete(stack, {}) if not retains and each.logical_id not in retained]
+    doomed = [each for each, retains in obsolete(stack) if not retains and each.logical_id not in retained]
     operation = await _operation(request, stack, doomed)
     is_forced = request.body.get("DeletionMode") == "FORCE_DELETE_STACK"
     stack.change_set = ""
@@ -109,7 +110,7 @@ async def create_change_set(request: StackRequest) -> Body:
             f"Stack [{stack.name}] already exists and cannot be created again with the changeSet [{name}]."
         )
     stack, seed = stack or _new_stack(request), context.new_id()
-    planned = await request.plan(stack, *await request.input(stack.input), seed)
+    planned = await request.plan(stack, await request.input(stack.input), seed)
     await request.count_items(planned)
     if not stack.revision:
         await store.prepare_new()
@@ -132,10 +133,9 @@ async def execute_change_set(request: StackRequest) -> Body:
     if (status := execution_status(stack, change_set)) != "AVAILABLE":
         reason = f"ChangeSet [{change_set.id}] cannot be executed in its current execution status of [{status}]"
         raise ApiError("InvalidChangeSetStatus", reason)
-    _, document = await request.document(change_set.input.template)
-    planned = await request.plan(stack, change_set.input, document, change_set.seed)
-    shown = {each.logical_id for each in change_set.plan.changes if each.deletes_table}
-    if unseen := {each.logical_id for each in planned.doomed} - shown:
+    planned = await request.plan(stack, change_set.input, change_set.seed)
+    shown = Counter(each.logical_id for each in change_set.plan.changes if each.deletes_table)
+    if unseen := Counter(each.logical_id for each in planned.doomed) - shown:
         raise ApiError("InvalidChangeSetStatus", f"The change set would now delete {min(unseen)}; create a new one.")
     stack.change_set = change_set.id
     if not await _deploy(request, stack, planned, change_set.seed, change_set.on_failure):

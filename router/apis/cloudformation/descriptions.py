@@ -9,11 +9,11 @@ import orjson
 
 from trizone.dynamo.errors import validation
 from trizone.router.apis.cloudformation.request import Body, StackRequest, template_error
-from trizone.router.stacks.calls import aside
+from trizone.router.stacks.calls import in_turn
 from trizone.router.stacks.model import MASK, ChangeSet, ResourceChange, Stack, StackInput, StackResource
 from trizone.templates.document import TemplateDocument, members
 from trizone.templates.parameters import as_text, declared_parameters
-from trizone.templates.stack import TemplateError, transforms
+from trizone.templates.stack import TemplateError, parse, transforms
 
 PAGE: Final = 100
 NO_CHANGES: Final = (
@@ -140,10 +140,10 @@ async def get_template_summary(request: StackRequest) -> Body:
     stored = (await request.stack()).input.template if "StackName" in request.body else None
     if stored == "":
         raise validation(f"The stack {request.name} has no template in its current state.")
-    _, document = await request.document(stored or "")
+    text = stored or await request.template()
     place = {"Region": request.context.region, "AccountId": request.context.account_id}  # for Serverless's variables
     try:
-        return await aside(lambda: _template_summary(document)) | place
+        return await in_turn(lambda: _template_summary(parse(text))) | place
     except TemplateError as error:
         raise template_error(error, StackInput()) from None
 

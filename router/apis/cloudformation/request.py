@@ -15,12 +15,11 @@ from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.protocol import decoded
 from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
-from trizone.router.stacks.calls import StackCalls, aside
+from trizone.router.stacks.calls import StackCalls, in_turn
 from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan, StackResource
 from trizone.router.stacks.planning import make_plan
 from trizone.router.stacks.store import StackStore, check_size
 from trizone.router.tables.tags import tags_of
-from trizone.templates.document import TemplateDocument
 from trizone.templates.parameters import declared_parameters
 from trizone.templates.stack import StackScope, StackTemplate, TemplateError, parse
 
@@ -82,24 +81,16 @@ class StackRequest:
             self.body.get("ClientRequestToken") or self.body.get("ClientToken") or self.context.invocation_id[:128]
         )
 
-    async def document(self, stored: str = "") -> tuple[str, TemplateDocument]:
-        """The request's template or else the stored one, as text and parsed."""
+    async def template(self) -> str:
+        """The request's own."""
+        return await in_turn(partial(decoded, self.body["TemplateBody"]))
 
-        def read() -> tuple[str, TemplateDocument]:
-            text = stored or decoded(self.body["TemplateBody"])
-            return text, parse(text)
-
-        try:
-            return await aside(read)
-        except TemplateError as error:
-            raise template_error(error, StackInput()) from None
-
-    async def input(self, previous: StackInput) -> tuple[StackInput, TemplateDocument]:
+    async def input(self, previous: StackInput) -> StackInput:
         """What the request wants to deploy."""
         body, reuses = self.body, self.body.get("UsePreviousTemplate", False)
         if reuses == ("TemplateBody" in body) or (reuses and not previous.template):
             raise validation("Give either TemplateBody or, for an existing stack, UsePreviousTemplate.")
-        text, document = await self.document(previous.template if reuses else "")
+        text = previous.template if reuses else await self.template()
         values, hidden = {}, set()
         for each in body.get("Parameters", ()):
             key = each["ParameterKey"]
@@ -115,10 +106,13 @@ class StackRequest:
             if len(values.get(key, "")) > PARAMETER_LENGTH_MAX:
                 raise validation(f"The value of the parameter {key} has more than {PARAMETER_LENGTH_MAX:,} characters.")
         tags = tags_of(body["Tags"]) if "Tags" in body else previous.tags
-        return StackInput(text, values, sorted(hidden), tags=tags, capabilities=body.get("Capabilities", [])), document
+        return StackInput(text, values, sorted(hidden), tags=tags, capabilities=body.get("Capabilities", []))
 
-    async def plan(self, stack: Stack, wanted: StackInput, document: TemplateDocument, seed: str) -> PlannedInput:
-        """Resolve the template and plan it against the cluster as it is now."""
+    async def plan(self, stack: Stack, wanted: StackInput, seed: str) -> PlannedInput:
+        """Resolve the template and plan it against the cluster as it is now.
+
+        It is parsed in the same turn, because a parsed template is too large to wait in the queue.
+        """
         others = (
             await self.others()
             if stack.outputs or "Export" in wanted.template or "ImportValue" in wanted.template
@@ -129,7 +123,7 @@ class StackRequest:
         site, wanted = self.calls.site(wanted.tags), replace(wanted)
 
         def work() -> PlannedInput:
-            declared = declared_parameters(document)
+            declared = declared_parameters(document := parse(wanted.template))
             given, defaults = wanted.parameters, {name: each.default for name, each in declared.items()}
             wanted.parameters = {name: value for name, value in defaults.items() if value is not None} | given
             wanted.hidden = sorted({*wanted.hidden, *(name for name, each in declared.items() if each.no_echo)})
@@ -143,7 +137,7 @@ class StackRequest:
             return PlannedInput(wanted, template, *make_plan(stack, wanted, template, seed, site, others))
 
         try:
-            return await aside(work)
+            return await in_turn(work)
         except TemplateError as error:
             raise template_error(error, wanted) from None
 

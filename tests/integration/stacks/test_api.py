@@ -19,6 +19,7 @@ from trizone.dynamo.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.apis.cloudformation import descriptions, request
 from trizone.router.stacks import model, store
+from trizone.router.stacks.calls import StackCalls
 
 PLAIN = template(Orders=table())
 
@@ -172,6 +173,13 @@ def test_the_router_serves_others_while_it_parses_a_template(stack, monkeypatch)
 
     monkeypatch.setattr(request, "parse", slow)
     assert stack.api.validate_template(TemplateBody=PLAIN)["Parameters"] == []
+
+
+def test_the_wait_for_an_operation_counts_as_held_on_purpose(stack, monkeypatch):
+    invoke, contexts = StackCalls.invoke, []
+    monkeypatch.setattr(StackCalls, "invoke", lambda self, *rest: contexts.append(self.context) or invoke(self, *rest))
+    stack.deploy(Orders=table())
+    assert contexts[0].held_s > 0
 
 
 def test_a_stack_acts_with_its_callers_permissions(monkeypatch):

@@ -95,3 +95,11 @@ def test_cdks_custom_replica_is_added_and_removed(stack, cluster):
     assert stack.deploy(Orders=table(**STREAM), Copy=replica) == "unchanged"
     assert (stack.deploy(Orders=table(**STREAM)), "Replicas" in stack.table()) == ("UPDATE_COMPLETE", False)
     is_gone(cluster, stack.physical())
+
+
+def test_a_stack_does_not_adopt_a_replica_that_somebody_else_has_made(stack):
+    stack.deploy(Orders=global_table())
+    stack.dynamodb.update_table(TableName=stack.physical(), ReplicaUpdates=[{"Create": {"RegionName": OTHER}}])
+    assert stack.deploy(Orders=global_table(OTHER)) == "UPDATE_ROLLBACK_COMPLETE"
+    assert "that this stack did not create" in stack.reason
+    assert [each["RegionName"] for each in stack.table()["Replicas"]] == [OTHER]

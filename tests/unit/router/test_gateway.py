@@ -409,6 +409,19 @@ def test_a_slow_request_is_told_of_with_where_its_time_went(caplog: pytest.LogCa
     assert told["request_id"] == front.client.answers()[-1].headers["x-amzn-requestid"]
 
 
+def test_the_time_for_which_an_answer_is_held_on_purpose_is_not_slow(caplog: pytest.LogCaptureFixture) -> None:
+    def holding(body, context):
+        context.held_s = 5.0
+        return single(lambda _: b"{}")(body, context)
+
+    front = Front(holding, settings=RouterSettings(cluster_id="any", slow_request_seconds=1.0))
+    for seconds in (5.5, 6.5):
+        front.client.send(post(SCAN, "1.1", X_Amz_Target="DynamoDB_20120810.Scan"))
+        front.clock.now += seconds
+        front.executor.done[-1](storage_pb2.Reply())
+    assert [record.seconds for record in caplog.records if record.msg == "a request was slow"] == [6.5]
+
+
 async def test_an_admin_request_whose_client_has_gone_leaves_nothing_behind() -> None:
     async def page(_request: HttpRequest) -> bytes:
         return b"{}"
