@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.left_targets import with_adopted_targets
 from trizone.autoadmin.catalog.record_changes import with_records
-from trizone.autoadmin.catalog.scheduled_actions import with_due_actions
+from trizone.autoadmin.catalog.scheduled_actions import due_targets, with_due_actions
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES, ScalingActivity, activities_id
 from trizone.cluster.catalog.throttling import policy_of
 from trizone.cluster.catalog.topology import CatalogTable
@@ -42,9 +42,11 @@ def with_scaled_tables(catalog: Catalog, region: str, minutes: Minutes, now: flo
     known = ACTIVITIES.all(catalog.topology.records)
     changes: dict[str, tuple[ScalingActivity, ...] | None] = dict.fromkeys(known)  # those without a target are deleted
     tables: dict[int, Table] = {}
-    for table in (record.table for record in catalog.topology.tables.values() if record.table.scaling):
+    scalable = [record.table for record in catalog.topology.tables.values() if record.table.scaling]
+    due = due_targets(scalable, now)
+    for table in scalable:
         wanted: dict[str, dict[str, int]] = {}
-        scheduled, runs = with_due_actions(table, now)
+        scheduled, runs = with_due_actions(table, due, now)
         if scheduled is not table:
             tables[table.id] = scheduled
         for target in targets_in(scheduled, region):
@@ -62,8 +64,8 @@ def with_scaled_tables(catalog: Catalog, region: str, minutes: Minutes, now: flo
 
 
 def _with_activity(history: Sequence[ScalingActivity], activity: ScalingActivity) -> tuple[ScalingActivity, ...]:
-    """Listings identify an activity by its millisecond."""
-    if history:
+    """Listings identify an activity by its millisecond. The time of a clock that was far ahead is not passed on."""
+    if history and history[0].time < activity.time + 1:
         activity = replace(activity, time=max(activity.time, history[0].time + 0.002))
     return (activity, *history)[:ACTIVITIES_KEPT]
 

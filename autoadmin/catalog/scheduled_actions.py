@@ -5,36 +5,69 @@ Every region runs those of all targets of a global table, so that their copies s
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from typing import Final
+
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.scaling_activities import ScheduledRun
-from trizone.cluster.catalog.schedules import last_and_next_run
+from trizone.cluster.catalog.schedules import first_run, last_and_next_run
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.scaling import with_target
-from trizone.dynamo.table import ScalableTarget, ScalingDimension, Table
+from trizone.dynamo.table import ScalableTarget, ScalingDimension, ScheduledAction, Table
+
+TURN_ACTIONS: Final = 200
+"""A turn of auto-admin takes no more targets once it has this many due actions, so that the leader keeps its lease."""
+CLOCK_CORRECTION_S: Final = 3 * 3600
+"""A clock that steps back further was wrong, and so is the next run. A smaller step repeats nothing."""
 
 
-def with_due_actions(table: Table, now: float) -> tuple[Table, dict[ScalingDimension, list[ScheduledRun]]]:
-    """The table after the runs, which is the same object if none was due, and the runs of each target in order."""
+def due_targets(tables: Iterable[Table], now: float) -> set[tuple[int, ScalingDimension]]:
+    """The table ids and targets for this turn: those that have waited longest."""
+    waiting = [
+        (min(due), len(due), (table.id, target.dimension))
+        for table in tables
+        if table.status == "ACTIVE"
+        for target in table.scaling
+        if target.actions and (due := [each.due for each in target.actions if _is_due(each, now)])
+    ]
+    chosen, actions = set(), 0
+    for _, count, key in sorted(waiting, key=lambda each: each[0]):
+        if actions >= TURN_ACTIONS:
+            break
+        chosen.add(key)
+        actions += count
+    return chosen
+
+
+def with_due_actions(
+    table: Table, due: set[tuple[int, ScalingDimension]], now: float
+) -> tuple[Table, dict[ScalingDimension, list[ScheduledRun]]]:
+    """The table after the runs of its `due_targets`, which is the same object if it has none, and the runs in order."""
     runs = {}
-    for target in table.scaling if table.status == "ACTIVE" else ():
-        if target.actions and any(0 < action.due <= now for action in target.actions):
+    for target in table.scaling if due else ():
+        if (table.id, target.dimension) in due:
             changed, runs[target.dimension] = _run(target, now)
             table = with_target(table, target.dimension, changed)
     return table, runs
 
 
+def _is_due(action: ScheduledAction, now: float) -> bool:
+    return 0 < action.due <= now or action.ran > now + CLOCK_CORRECTION_S
+
+
 def _run(target: ScalableTarget, now: float) -> tuple[ScalableTarget, list[ScheduledRun]]:
     """An action that has missed several runs makes up only the last."""
     actions, due = {action.name: action for action in target.actions}, []
-    for action in (each for each in target.actions if 0 < each.due <= now):
+    for action in (each for each in target.actions if _is_due(each, now)):
         failure = ""
         try:
-            last, following = last_and_next_run(action, now)
+            last, following = last_and_next_run(action, now) if 0 < action.due <= now else (0, first_run(action, now))
         except ApiError as error:
-            last, following, failure = action.due, 0, f"{error.message} on auto-admin, and put the action again"
-        actions[action.name] = replace(action, due=following)
-        due.append((last, ScheduledRun(action.name, action.minimum, action.maximum, failure)))
+            last, following, failure = now, 0, f"{error.message} on auto-admin, and put the action again"
+        actions[action.name] = replace(action, due=following, ran=now)
+        if last:
+            due.append((last, ScheduledRun(action.name, action.minimum, action.maximum, failure)))
     target, runs = replace(target, actions=tuple(actions.values())), []
     for _, run in () if target.schedule_suspended else sorted(due, key=lambda each: each[0]):
         minimum, maximum = run.minimum or target.minimum, run.maximum or target.maximum

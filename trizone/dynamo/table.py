@@ -150,7 +150,8 @@ class ReplicaSettings(Base, frozen=True):
 class ReplicaRequest(Base, frozen=True):
     """Asks another region for its settings, and to change them to `wanted` if they are as `expected`."""
 
-    stamp: int  # milliseconds since the epoch
+    stamp: int  # orders the requests; milliseconds since the epoch, unless the clock has stepped back
+    deadline: float = 0.0  # when its caller gives up, in seconds since the epoch
     expected: ReplicaSettings | None = None
     wanted: ReplicaSettings | None = None
 
@@ -195,6 +196,8 @@ class ScheduledAction(Base, frozen=True):
     maximum: int | None = None
     due: float = 0.0
     """The next run; 0: never. It advances in the same catalog change as the bounds, so no run is repeated."""
+    ran: float = 0.0
+    """When auto-admin last advanced `due`, by its own clock."""
 
 
 class ScalableTarget(Base, frozen=True):

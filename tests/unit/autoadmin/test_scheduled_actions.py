@@ -6,8 +6,10 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from trizone.autoadmin.catalog.scheduled_actions import with_due_actions
+from trizone.autoadmin.catalog.scheduled_actions import TURN_ACTIONS, due_targets, with_due_actions
+from trizone.autoadmin.scaling import _with_activity
 from trizone.cluster.catalog.scaling_activities import ScalingActivity
+from trizone.cluster.catalog.schedules import last_and_next_run
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeySchema, ScalableTarget, ScalingDimension, Table
 from trizone.router.scaling.settings import with_action
@@ -29,7 +31,8 @@ def put(schedule, target=TARGET, name="first", minimum=10, now=NOW, **members):
 
 
 def run(target, now):
-    table, runs = with_due_actions(replace(TABLE, scaling=(target,)), now)
+    table = replace(TABLE, scaling=(target,))
+    table, runs = with_due_actions(table, due_targets([table], now), now)
     return table.scaling[0], runs.get(target.dimension, [])
 
 
@@ -52,6 +55,9 @@ def run(target, now):
         ("cron(0 0 ? * 2#5 *)", {}, "2027-03-29", "2027-05-31"),
         ("cron(0 0 29 2 ? 2027-2030)", {}, "2028-02-29", ""),
         ("cron(0 0 30 2 ? *)", {}, "", ""),
+        ("cron(* 2 ? 3 1L *)", {"Timezone": "Europe/Berlin"}, "", ""),
+        ("cron(10,40 2 3 10 ? 2027)", {"Timezone": "Australia/Lord_Howe"}, "2027-10-02T15:40", ""),
+        ("cron(30 6 * * 2 *)", {}, "2027-01-04T06:30", "2027-01-11T06:30"),
         ("cron(30 2 27-29 3 ? *)", {"Timezone": "Europe/Berlin"}, "2027-03-27T01:30", "2027-03-29T00:30"),
         ("cron(30 2 31 10 ? 2027)", {"Timezone": "Europe/Berlin"}, "2027-10-31T00:30", ""),
     ],
@@ -92,6 +98,35 @@ def test_after_downtime_each_action_runs_once_in_the_order_of_its_last_time(back
     assert run(target, time(back)) == (target, [])
 
 
+@pytest.mark.parametrize(
+    ("schedule", "back", "last", "following"),
+    [
+        ("cron(0 8 ? * MON-FRI *)", "2029-06-03T12:00", "2029-06-01T06:00", "2029-06-04T06:00"),
+        ("cron(0 8 * * ? 2027)", "2029-06-03T12:00", "2027-12-31T07:00", ""),
+        ("cron(30 2 * * ? *)", "2027-03-28T12:00", "2027-03-27T01:30", "2027-03-29T00:30"),
+        ("cron(50 * * * ? *)", "2027-10-31T01:10", "2027-10-31T00:50", "2027-10-31T02:50"),
+    ],
+)
+def test_the_last_missed_run_and_the_next(schedule, back, last, following):
+    (action,) = put(schedule, Timezone="Europe/Berlin").actions
+    assert last_and_next_run(action, time(back)) == (time(last), time(following))
+
+
+def test_a_turn_takes_a_bounded_number_of_actions_and_the_oldest_first():
+    targets = {number: put("rate(1 day)", now=NOW - number) for number in range(1000)}
+    tables = [replace(TABLE, id=number, scaling=(target,)) for number, target in targets.items()]
+    assert sorted(number for number, _ in due_targets(tables, NOW)) == list(targets)[-TURN_ACTIONS:]
+
+
+@pytest.mark.parametrize("schedule", ["cron(0 8 * * ? *)", "at(2027-01-02T08:00:00)"])
+def test_a_small_step_back_repeats_nothing_and_a_corrected_clock_resumes_the_schedule(schedule):
+    first = time("2027-01-02T08:00")
+    target, _ = run(put(schedule), first)
+    assert run(run(target, first - 3600)[0], first) == (target, [])
+    target, runs = run(run(put(schedule), time("2035-01-01"))[0], NOW)
+    assert (target.actions[0].due, runs, run(target, NOW)) == (first, [], (target, []))
+
+
 def test_a_run_during_suspension_is_not_made_up():
     target, runs = run(replace(put("rate(1 day)"), schedule_suspended=True), NOW)
     assert (target.minimum, runs, run(replace(target, schedule_suspended=False), NOW + 1)[1]) == (5, [], [])
@@ -114,6 +149,12 @@ def test_a_target_has_at_most_200_actions():
     put("rate(2 days)", target, "7")
     with pytest.raises(ApiError, match="at most 200"):
         put("rate(1 day)", target)
+
+
+def test_an_activity_gets_its_own_millisecond_but_not_the_time_of_a_wrong_clock():
+    activity = ScalingActivity(NOW, 2, 3, "")
+    assert _with_activity([activity], activity)[0].time > NOW + 0.001
+    assert _with_activity([replace(activity, time=NOW + 86_400)], activity)[0].time == NOW
 
 
 def test_activities_are_readable_across_versions():

@@ -6,10 +6,10 @@ Sources: "Scheduled scaling" in Application Auto Scaling's user guide, and Event
 from __future__ import annotations
 
 import re
-from calendar import monthrange, weekday
+from calendar import monthrange
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, tzinfo
-from functools import lru_cache
+from datetime import UTC, datetime, timedelta, tzinfo
+from functools import cache, lru_cache, partial
 from itertools import product
 from typing import Final, NamedTuple
 
@@ -22,6 +22,8 @@ _UNITS_S: Final = {"minute": 60, "hour": 3600, "day": 86_400}
 _MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
 _WEEKDAYS: Final = ("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT")
 _SUNDAY, _SATURDAY = 1, 7
+_REPEATED_MAX: Final = timedelta(hours=2)
+"""While daylight saving repeats local times, later ones have passed already."""
 
 _Days = Callable[[list[int]], list[int]]
 """From the weekday of each day of a month to the days that match."""
@@ -35,20 +37,35 @@ class _Cron(NamedTuple):
     years: list[int]
 
     def after(self, time: float, zone: tzinfo) -> float:
-        local = datetime.fromtimestamp(time, zone)
-        for date, hour in ((date, hour) for date in self._dates(local) for hour in self.hours):
-            for minute in self.minutes if (*date, hour) >= local.timetuple()[:4] else ():
-                found = datetime(*date, hour, minute, tzinfo=zone).timestamp()
-                if found > time and datetime.fromtimestamp(found, zone).timetuple()[3:5] == (hour, minute):
-                    return found  # the second test fails for a time that daylight saving skips
-        return 0
+        return next((each for each in self._matches(time, zone, 1) if each > time), 0)
 
-    def _dates(self, first: datetime) -> Iterator[tuple[int, int, int]]:
-        for year, month in product((year for year in self.years if year >= first.year), self.months):
-            start = weekday(year, month, 1) + 1
-            weekdays = [(start + day) % 7 + 1 for day in range(monthrange(year, month)[1])]
-            dates = ((year, month, day) for day in self.days(weekdays))
-            yield from (date for date in dates if date >= (first.year, first.month, first.day))
+    def until(self, time: float, zone: tzinfo) -> float:
+        return next((each for each in self._matches(time, zone, -1) if each <= time), 0)
+
+    def _matches(self, time: float, zone: tzinfo, way: int) -> Iterator[float]:
+        """Forward (1) or backward (-1) from the local hour of `time`."""
+        local = datetime.fromtimestamp(time, zone)
+        start = (local + _REPEATED_MAX if local.fold and way < 0 else local).timetuple()[:4]
+        for date in self._dates(start[:3], way):
+            for hour in (each for each in self.hours[::way] if date != start[:3] or way * (each - start[3]) >= 0):
+                at = partial(_instant, zone, *date, hour)
+                if at(self.minutes[0]) or at(self.minutes[-1]):
+                    yield from filter(None, map(at, self.minutes[::way]))
+
+    def _dates(self, start: tuple[int, ...], way: int) -> Iterator[tuple[int, int, int]]:
+        days = cache(lambda first, length: self.days([(first + 1 + day) % 7 + 1 for day in range(length)])[::way])
+        years = [each for each in self.years if way * (each - start[0]) >= 0]
+        for year, month in product(years[::way], self.months[::way]):
+            if (year, month) >= start[:2] if way > 0 else (year, month) <= start[:2]:
+                dates = [(year, month, day) for day in days(*monthrange(year, month))]
+                yield from (date for date in dates if (date >= start if way > 0 else date <= start))
+
+
+def _instant(zone: tzinfo, year: int, month: int, day: int, hour: int, minute: int) -> float:
+    """0 for a local time that daylight saving skips."""
+    found = datetime(year, month, day, hour, minute, tzinfo=zone).timestamp()
+    local = datetime.fromtimestamp(found, zone)
+    return found if (local.day, local.hour, local.minute) == (day, hour, minute) else 0
 
 
 def first_run(action: ScheduledAction, now: float) -> float:
@@ -72,12 +89,10 @@ def last_and_next_run(action: ScheduledAction, now: float) -> tuple[float, float
     if not isinstance(schedule, _Cron):
         last = action.due + (now - action.due) // schedule * schedule
         return last, _until_end(action, last + schedule)
-    zone, last, high = _zone(action.timezone), action.due, now
-    while 0 < (following := schedule.after(last, zone)) <= now:  # bisects, for the downtime may have been long
-        middle = (following + high) / 2
-        later = schedule.after(middle, zone)
-        last, high = (later, high) if 0 < later <= now else (following, middle)
-    return last, _until_end(action, following)
+    zone = _zone(action.timezone)
+    if not 0 < (following := schedule.after(action.due, zone)) <= now:
+        return action.due, _until_end(action, following)
+    return schedule.until(now, zone), _until_end(action, schedule.after(now, zone))
 
 
 def _until_end(action: ScheduledAction, time: float) -> float:
