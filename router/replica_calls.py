@@ -118,7 +118,8 @@ async def _ask(
     def with_request(newest: Table) -> Table:
         earlier = (newest.replica_requests.get(region), newest.replica_answers.get(region))
         stamp = max([int(context.clock.wall() * 1000), *(each.stamp + 1 for each in earlier if each)])
-        return replace(newest, replica_requests=newest.replica_requests | {region: ReplicaRequest(stamp, *change)})
+        request = ReplicaRequest(stamp, context.clock.wall() + until - context.clock.boottime(), *change)
+        return replace(newest, replica_requests=newest.replica_requests | {region: request})
 
     stamp = (await change_table(find, with_request, context)).replica_requests[region].stamp
     while True:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from trizone.dynamo.regions import REQUEST_S, settings_of, with_settings
+from trizone.dynamo.regions import AHEAD_MS_MAX, REQUEST_S, settings_of, with_settings
 from trizone.dynamo.table import Index, ReplicaAnswer, Table, Throughput
 
 
@@ -17,7 +17,8 @@ def with_request_served(here: Table, told: Table, now: float) -> Table:
     request = told.replica_requests.get(here.region)
     if request is None or request.stamp <= here.answered_stamps.get(told.region, 0):
         return here
-    if request.wanted and request.expected == settings_of(here) and now < request.stamp / 1000 + REQUEST_S:
+    is_awaited = now < request.deadline <= now + REQUEST_S + AHEAD_MS_MAX / 1000
+    if request.wanted and request.expected == settings_of(here) and is_awaited:
         here = with_settings(here, request.wanted)
     return msgspec.structs.replace(here, answered_stamps=here.answered_stamps | {told.region: request.stamp})
 

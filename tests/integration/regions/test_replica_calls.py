@@ -62,10 +62,11 @@ def test_a_protected_replica_cannot_be_removed(regions):
 
 def test_a_request_takes_effect_once_soon_and_over_no_other_change():
     here = made_global(sample_table(), WEST, 1)
-    request = ReplicaRequest(1000, settings_of(here), replace(settings_of(here), recovery_days=7))
+    request = ReplicaRequest(10**12, 1 + REQUEST_S, settings_of(here), replace(settings_of(here), recovery_days=7))
     told = replace(made_global(sample_table(), EAST, 1), replica_requests={WEST: request})
     served = with_request_served(here, told, 2)
     assert served.recovery_days == 7
     assert with_request_served(replace(served, recovery_days=0), told, 3).recovery_days == 0
     assert with_request_served(replace(here, recovery_days=3), told, 2).recovery_days == 3
     assert with_request_served(here, told, 1 + REQUEST_S).recovery_days == 0
+    assert with_request_served(here, told, -3600).recovery_days == 0  # the asking region's clock is ahead
