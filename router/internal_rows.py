@@ -7,7 +7,7 @@ from typing import Any, Final, Literal
 
 import orjson
 
-from trizone.cluster.features import Feature
+from trizone.cluster.features import NOT_UPGRADED, Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable, validation
@@ -37,7 +37,7 @@ class InternalRows:
         """Have auto-admin make the table, unless it exists."""
         catalog = self._context.catalog
         if not catalog.topology.enabled(feature):
-            raise validation("This operation is available once all processes of the cluster have been upgraded")
+            raise validation(NOT_UPGRADED)
         if catalog.topology.internal_table(self._purpose) is None:
             now = self._context.clock.wall()
             await catalog.changes.create_table(

@@ -187,6 +187,20 @@ def test_the_container_has_a_seed_the_console_and_faults(command, tmp_path):
         docker("exec", name, "trizone", "cluster", "backup", "nightly")
 
 
+@pytest.mark.parametrize("command", ["", "-jar DynamoDBLocal.jar -inMemory -sharedDb"])
+def test_the_container_deploys_a_stack_before_its_seed(command, tmp_path):
+    table = {"Type": "AWS::Serverless::SimpleTable", "Properties": {"TableName": "orders"}}
+    template = {"Transform": "AWS::Serverless-2016-10-31", "Resources": {"Orders": table}}
+    (tmp_path / "shop.json").write_text(json.dumps(template))
+    (tmp_path / "orders.csv").write_text("id\na\nb\nc\n")
+    tmp_path.chmod(0o755)
+    switches = ["-e", "TRIZONE_STACK=/shop/shop.json", "-e", "TRIZONE_SEED=/shop/orders.csv"]
+    with container(*switches, "-v", f"{tmp_path}:/shop:ro", "trizone", *command.split()) as name:
+        assert connect(ENDPOINT, ("any", "any"), attempts=0).scan(TableName="orders")["Count"] == 3
+        (stack,) = json.loads(docker("exec", name, "trizone", "stack", "list", "--json"))
+        assert (stack["name"], stack["status"]) == ("shop", "CREATE_COMPLETE")
+
+
 def test_the_readmes_steps_work_with_docker_exec():
     readme = page("README.md")
     (steps,) = [block for block in blocks(readme, "sh") if "put_orders" in block]

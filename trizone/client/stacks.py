@@ -152,21 +152,27 @@ class StackClient:
                 stack = self._run("ExecuteChangeSet", plan.stack_id, ChangeSetName=plan.id, **options)
                 _check_status(stack, "CREATE_COMPLETE", "UPDATE_COMPLETE")
             left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
-            resources = self.resources(plan.stack_id)
-        tables = {
-            name: each["PhysicalResourceId"]
-            for name, each in resources.items()
-            if each["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE)
-        }
+            tables = _tables(self.resources(plan.stack_id))
         outputs = {each["OutputKey"]: each["OutputValue"] for each in stack.get("Outputs") or ()}
         return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *left], not plan.is_empty)
 
-    def delete(self, name: str, *, delete_items: bool) -> bool:
-        """False if there is no such stack."""
+    def delete(self, name: str, *, delete_items: bool, confirm: Callable[[str], None]) -> bool:
+        """False if there is no such stack. `confirm` gets a sentence on the loss of items, and raises to prevent it."""
         with _sentences():
             if (stack := self._settled_or_none(name)) is None:
                 return False
-            _check_status(self._run("DeleteStack", stack["StackId"], KeepItems=not delete_items), "DELETE_COMPLETE")
+            stack_id, tables = stack["StackId"], _tables(self.resources(stack["StackId"]))
+            try:
+                ended = self._run("DeleteStack", stack_id, KeepItems=not delete_items)
+            except ApiError as error:
+                if error.type != "TableHasItems":
+                    raise
+                names = ", ".join(sorted(tables.values()))
+                confirm(printable(f"{error.message} The stack's tables go with it, unless it retains them: {names}."))
+                if self._find(stack_id) != stack or _tables(self.resources(stack_id)) != tables:
+                    raise RefusedError("The stack has changed meanwhile, so it was not deleted.") from None
+                ended = self._run("DeleteStack", stack_id)
+            _check_status(ended, "DELETE_COMPLETE")
             return True
 
     def find(self, name: str) -> Members | None:
@@ -283,6 +289,14 @@ class StackClient:
 
     def _call(self, action: str, **members: Any) -> Members:
         return result_in(action, self._router.send_form("cloudformation", form_of(action, members)))
+
+
+def _tables(resources: Mapping[str, Members]) -> dict[str, str]:
+    return {
+        name: each["PhysicalResourceId"]
+        for name, each in resources.items()
+        if each["ResourceType"] in (kinds.TABLE, kinds.GLOBAL_TABLE)
+    }
 
 
 def _is_busy(stack: Members) -> bool:

@@ -359,7 +359,7 @@ class Launcher:
         router = next(process for process in self._run.processes if process.role == "router")
         own, options = f"http{'s' if router.https else ''}://{router.address}", self._options
         variables = self._client_environment() | {"AWS_REGION": self.region}
-        if options.stack and not await seed.deploy(options.stack, own, variables):
+        if options.stack and not await seed.deploy(options.stack, self._directory.path, own, variables):
             self._unprepared = f"The template {options.stack[0]} was not deployed"
         elif self._seed and not await seed.load(
             self._seed, self._directory.path, own, variables, append=options.append

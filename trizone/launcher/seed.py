@@ -47,9 +47,9 @@ async def load(seed: Path, data: Path, endpoint: str, environment: Mapping[str, 
     return await _run("table_loading", [str(seed), str(data), endpoint, "append" if append else ""], environment)
 
 
-async def deploy(stack: Sequence[str], endpoint: str, environment: Mapping[str, str]) -> bool:
+async def deploy(stack: Sequence[str], data: Path, endpoint: str, environment: Mapping[str, str]) -> bool:
     """As `load`, for a template's path and options."""
-    return await _run("stacks", [endpoint, *stack], environment)
+    return await _run("stacks", [endpoint, str(data), *stack], environment)
 
 
 async def _run(module: str, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:

@@ -5,6 +5,7 @@ import os
 import pty
 import subprocess
 import uuid
+from contextlib import closing, nullcontext
 
 import pytest
 
@@ -14,6 +15,8 @@ from trizone.__main__ import main, parser
 from trizone.cli.stacks.commands import template_words
 from trizone.cli.up import _add_environment
 from trizone.client.stacks import ItemsAtRiskError, StackClient, StackSource
+from trizone.cluster.features import Feature
+from trizone.errors import RefusedError
 
 TEMPLATE = """\
 Transform: AWS::Serverless-2016-10-31
@@ -159,6 +162,24 @@ def test_items_that_arrive_after_the_plan_are_kept(cluster, template):
     assert table in tables(cluster)
 
 
+@pytest.mark.parametrize("changes", [False, True])
+def test_a_confirmed_deletion_covers_only_the_tables_that_were_named(cluster, template, changes):
+    more = "  {}: {{Type: AWS::Serverless::SimpleTable}}\n".format
+    template.write_text(TEMPLATE + more("Second"))
+    table, client = filled(cluster, template), StackClient(router := cluster._router_client())
+    named = cluster.deploy(template).tables.values()
+
+    def confirm(loss):
+        assert all(each in loss for each in named)
+        if changes:
+            template.write_text(TEMPLATE + more("Second") + more("Third"))
+            cluster.deploy(template)
+
+    with closing(router), pytest.raises(RefusedError, match="changed meanwhile") if changes else nullcontext():
+        client.delete(template.stem, delete_items=False, confirm=confirm)
+    assert (table in tables(cluster)) == changes
+
+
 def test_a_failed_creation_can_be_repeated(cluster, template):
     api, taken = cluster.client("cloudformation"), filled(cluster, template)
     body = TEMPLATE.replace("BillingMode", f"TableName: {taken}\n      BillingMode")
@@ -209,9 +230,19 @@ def test_up_deploys_before_the_seed_and_keeps_items(template, tmp_path):
         up.endpoint()
     refused = finished("up", *options, "--parameter=Key=other")
     assert (refused.returncode, "ready" in refused.stdout) == (1, False)
-    assert f"trizone stack deploy {template} --delete-items" in refused.stderr
+    assert f"trizone stack deploy {template} --data={tmp_path / 'data'}\n" in refused.stderr
     with running(*options) as up:
         up.line_with("is up to date")
+
+
+@pytest.mark.slow
+def test_the_first_start_after_an_upgrade_waits_for_the_feature_level(template, tmp_path):
+    options = ["--port=0", f"--data={tmp_path / 'data'}", "--set=log_segment_bytes=1048576"]
+    options.append("--regions=us-east-1,eu-west-1")
+    with running(*options, f"--set=feature_level_max={Feature.STACKS - 1}") as up:
+        up.line_with("ready")
+    with running(*options, f"--stack={template}") as up:
+        up.line_with("is deployed", 90)
 
 
 def test_the_container_takes_its_stack_from_a_variable(monkeypatch):

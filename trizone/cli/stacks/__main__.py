@@ -1,4 +1,4 @@
-"""The deployment of `trizone up --stack`: python -m trizone.cli.stacks ENDPOINT FILE [the template's options]."""
+"""The deployment of `trizone up --stack`: python -m trizone.cli.stacks ENDPOINT DATA FILE [the template's options]."""
 
 from __future__ import annotations
 
@@ -6,17 +6,36 @@ import argparse
 import shlex
 import signal
 import sys
+import time
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from trizone.cli.stacks.actions import say, show_end, show_plan, source_of
-from trizone.cli.stacks.commands import DELETE_ITEMS, add_template_options, template_words
+from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, StackClient
 from trizone.client.target import parse_endpoint
-from trizone.errors import ClientError
+from trizone.cluster.features import NOT_UPGRADED
+from trizone.errors import ClientError, RefusedError
 from trizone.launcher.parent import die_with_parent
 from trizone.local.terminal import printable
+
+UPGRADE_WAIT_S: Final = 60
+"""The first start of a new version raises the feature level only after some seconds."""
+
+
+def _deploy_when_upgraded(arguments: argparse.Namespace) -> None:
+    for second in range(UPGRADE_WAIT_S):
+        try:
+            return _deploy(arguments)
+        except RefusedError as error:
+            if not str(error).startswith(NOT_UPGRADED):
+                raise
+        if not second:
+            say("Waiting for the feature level of this version, which stacks need.", sys.stderr)
+        time.sleep(1)
+    return _deploy(arguments)
 
 
 def _deploy(arguments: argparse.Namespace) -> None:
@@ -36,15 +55,17 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the launcher ends it
     parser = argparse.ArgumentParser()
     parser.add_argument("endpoint", type=parse_endpoint)
+    parser.add_argument("data")
     parser.add_argument("stack", type=Path)
     add_template_options(parser)
     given = parser.parse_args()
     try:
-        _deploy(given)
+        _deploy_when_upgraded(given)
     except ItemsAtRiskError as error:
         values = ", with your parameters," if given.parameter else ""  # which may be secret
         given.parameter = []
-        command = shlex.join(["trizone", "stack", "deploy", *template_words(given), DELETE_ITEMS])
+        # It asks first, for it may plan something else without the parameters.
+        command = shlex.join(["trizone", "stack", "deploy", *template_words(given), f"--data={given.data}"])
         sys.exit(
             printable(f"{error} Nothing was changed. To go ahead, start without the stack and run{values} {command}")
         )

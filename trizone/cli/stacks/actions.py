@@ -87,11 +87,7 @@ def delete(arguments: argparse.Namespace) -> int:
     """As on AWS, a missing stack is no error."""
     client, name = _client(arguments, say), arguments.stack_name or arguments.name or ""
     with _advice():
-        try:
-            existed = client.delete(name, delete_items=arguments.delete_items)
-        except ItemsAtRiskError as error:
-            _confirm(f"{error} Deleting the stack loses the items of all tables that it does not retain.")
-            existed = client.delete(name, delete_items=True)
+        existed = client.delete(name, delete_items=arguments.delete_items, confirm=_confirm)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
     return 0
 
