@@ -10,12 +10,14 @@ import pytest
 
 from tests.simulation.control_plane.members import AutoAdmins
 from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.catalog.changes import first_change
 from trizone.autoadmin.consensus import replicated_log
 from trizone.autoadmin.consensus.member import AdminMember
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
 from trizone.autoadmin.consensus.state import MemoryState
+from trizone.cluster.catalog.scaling_activities import ACTIVITIES
 from trizone.cluster.wire import members_pb2
 
 
@@ -284,5 +286,56 @@ def test_a_single_auto_admin_of_old_grows_to_three() -> None:
         await leader.crash()
         assert await made.create() is not None
         made.check()
+
+    run(story)
+
+
+async def call(made: AutoAdmins, operation: str, **body: Any) -> None:
+    reply = await made.client.call(operation, body)
+    assert reply is not None
+    assert not reply.error
+
+
+def scheduled_runs(topology):
+    return [each.run.name for history in ACTIVITIES.all(topology.records).values() for each in history if each.run]
+
+
+@pytest.mark.parametrize("moment", ["before", "proposed", "committed"])
+def test_a_scheduled_action_is_neither_lost_nor_repeated_by_a_failover(moment: str) -> None:
+    target = {
+        "ServiceNamespace": "dynamodb",
+        "ResourceId": "table/orders",
+        "ScalableDimension": "dynamodb:table:WriteCapacityUnits",
+    }
+
+    async def story(made: AutoAdmins) -> None:
+        cluster = made.cluster
+        await made.start()
+        units = {"ReadCapacityUnits": 1, "WriteCapacityUnits": 1}
+        table = new_table("orders", "p:S", BillingMode="PROVISIONED", ProvisionedThroughput=units)
+        await call(made, "CreateTable", **table)
+        await call(made, "RegisterScalableTarget", **target, MinCapacity=1, MaxCapacity=50)
+        leader = made.leader()
+        start = leader.clock.wall() + 5
+        action = {"ScheduledActionName": "up", "Schedule": "rate(1 day)", "ScalableTargetAction": {"MinCapacity": 9}}
+        await call(made, "PutScheduledAction", **target, **action, StartTime=start)
+        await asyncio.sleep(start - 0.1 - leader.clock.wall())
+        if moment == "proposed":  # the others store the change, and the leader never hears of that
+            for other in (each for each in cluster.auto_admins if each is not leader):
+                cluster.network.cut(other.name, leader.name, both_ways=False)
+            await asyncio.sleep(1.2)
+        if moment == "committed":
+            await made.until(lambda: bool(scheduled_runs(leader.service.topology)))
+        assert scheduled_runs(leader.service.topology) == (["up"] if moment == "committed" else [])
+        await leader.crash(power_lost=True)
+        cluster.network.mend()
+        await made.until(lambda: made.leader() is not None and bool(scheduled_runs(made.topology)))
+        cluster.start()
+        await made.settled()
+        await asyncio.sleep(5)
+        (table,) = made.tables()
+        assert (scheduled_runs(made.topology), table.throughput.write) == (["up"], 9)
+        assert table.scaling[0].actions[0].due == pytest.approx(start + 86_400, abs=0.01)
+        await made.same_everywhere()
 
     run(story)

@@ -19,6 +19,7 @@ PAUSE_MAX = 1.0
 _STREAMS = "DynamoDBStreams_20120810"
 _SERVICES = {"DescribeStream": _STREAMS, "GetShardIterator": _STREAMS, "GetRecords": _STREAMS}
 _RETRYABLE = frozenset({"InternalServerError", "ServiceUnavailable", "ThrottlingException"})
+_SERVICES |= dict.fromkeys(("RegisterScalableTarget", "PutScheduledAction"), "AnyScaleFrontendService")
 
 
 class _NoAnswer(Exception):  # noqa: N818
