@@ -229,7 +229,9 @@ class Cluster:
         from trizone.client.stacks import StackClient, StackSource
         from trizone.templates.parameters import as_text
 
-        texts = {key: as_text(value) for key, value in (parameters or {}).items()}
+        if not isinstance(parameters := parameters or {}, Mapping) or None in parameters.values():
+            raise TypeError("parameters is a dictionary of texts, numbers or booleans")
+        texts = {key: as_text(value) for key, value in parameters.items()}
         with contextlib.closing(self._router_client()) as router:
             client = StackClient(router)
             try:

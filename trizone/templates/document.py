@@ -268,7 +268,9 @@ def _read_json(text: str, builder: _TreeBuilder) -> None:
     try:
         json.loads(text, strict=False, parse_int=str)
     except json.JSONDecodeError as error:
-        raise builder.error(f"This is not valid JSON: {error.msg} (column {error.colno}).", error.lineno) from None
+        slip = " JSON has no comments, and no comma at the end." if text.startswith(tuple("/#}],"), error.pos) else ""
+        reason = f"This is not valid JSON: {error.msg} (column {error.colno}).{slip}"
+        raise builder.error(reason, error.lineno) from None
     except RecursionError:
         pass  # the builder refuses it, with the line
     line = 1

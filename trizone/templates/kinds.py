@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from difflib import get_close_matches
+from functools import lru_cache
 from typing import Final
 
 TABLE: Final = "AWS::DynamoDB::Table"
@@ -25,3 +27,13 @@ ATTRIBUTES: Final = frozenset({
     "Properties", "Condition", "DependsOn", "DeletionPolicy", "UpdateReplacePolicy", "Metadata", "CreationPolicy",
     "UpdatePolicy", "Description", "Version", "Connectors", "IgnoreGlobals",
 })  # fmt: skip
+
+_SPELLINGS: Final = {each.lower(): each for each in (*SUPPORTED, SIMPLE_TABLE)}
+_TABLES: Final = [each.lower() for each in (TABLE, GLOBAL_TABLE, SIMPLE_TABLE)]
+
+
+@lru_cache(maxsize=256)
+def misspelt(kind: str) -> str | None:
+    """The type that an unsupported one stands for. Skipped, a misspelt table would be deleted by an update."""
+    text = kind.lower().strip(" .")
+    return _SPELLINGS.get(next(iter(get_close_matches(text, _TABLES, 1, 0.9)), text))

@@ -27,7 +27,6 @@ MAX_RESOURCES: Final = 2_000  # CloudFormation allows 500, but Serverless plugin
 MAX_WARNINGS: Final = 200
 LANGUAGE_EXTENSIONS: Final = "AWS::LanguageExtensions"
 
-_SPELLINGS: Final = {each.lower(): each for each in (*kinds.SUPPORTED, kinds.SIMPLE_TABLE)}
 _SECTIONS: Final = (
     "AWSTemplateFormatVersion", "Description", "Metadata", "Transform", "Globals", "Hooks", "Rules", "Parameters",
     "Mappings", "Conditions", "Resources", "Outputs",
@@ -228,7 +227,7 @@ class StackTemplate:
                 self._warn(note, path)
             return note
         if kind not in kinds.SUPPORTED:
-            if meant := _SPELLINGS.get(kind.lower().strip(" .")):
+            if meant := kinds.misspelt(kind[:100]):
                 reason = f"Template format error: Unrecognized resource types: [{kind}]; write {meant}."
                 raise TemplateError(reason, ("Resources", logical_id, "Type"))
             return ""

@@ -60,6 +60,8 @@ REFUSED = {
     "line 2: A second YAML": "a: 1\n--- {}",
     "line 2: .* not tabs": "a:\n\tb: 1",
     "line 2: This is not valid JSON": '{"a": 1\n"b": 2}',
+    "no comma at the end": '{"a": 1,}',
+    "JSON has no comments": '{"a": 1 // one\n}',
     "no-break": "a:\xa0b\nc: d",
     "not allowed": "a: \x01",
     "surrogate": '{"a": "\\ud800"}',

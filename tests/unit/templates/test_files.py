@@ -8,6 +8,7 @@ import pytest
 
 from trizone.templates.files.functions import handlers
 from trizone.templates.files.loading import LoadOptions, load
+from trizone.templates.kinds import misspelt
 from trizone.templates.stack import StackScope, StackTemplate, TemplateError, all_pending, parse
 
 SCOPE = StackScope("shop", "us-east-1", "000000000000")
@@ -285,3 +286,32 @@ def test_what_cannot_be_loaded(tmp_path, name, reason):
     write(tmp_path, {"serverless.ts": "", "a.yml": "a: b", "s.yml": "service: s\nresources: ${file(absent.yml)}"})
     with pytest.raises(TemplateError, match=reason):
         load(tmp_path / name)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        *(
+            (f"Resources: {{T: {{Type: '{kind}'}}}}", "write AWS::DynamoDB::Table")
+            for kind in ("AWS::DynamoDB::Tabel", "AWS::Dynamo::Table", "AWS:DynamoDB:Table", "“AWS::DynamoDB::Table”")
+        ),
+        ("service: s\nresource: {Resources: {}}", "any.yml:2: .*write resources"),
+        ("service: s\nFunctions: {}", "write functions"),
+    ],
+)
+def test_a_slip_that_would_change_what_is_deployed_is_refused(tmp_path, text, cause):
+    (tmp_path / "any.yml").write_text(text)
+    with pytest.raises(TemplateError, match=cause):
+        StackTemplate(load(tmp_path / "any.yml").document, SCOPE)
+
+
+def test_a_stage_that_is_not_used_gives_a_warning(tmp_path):
+    (tmp_path / "any.yml").write_text("Resources: {Q: {Type: AWS::SQS::Queue}}")
+    assert "stage is not used" in load(tmp_path / "any.yml", LoadOptions(stage="prod")).document.warnings[0]
+
+
+@pytest.mark.parametrize(
+    "kind", ["AWS::Glue::Table", "AWS::S3Tables::Table", "Custom::DynamoDBTable", "AWS::DAX::Cluster"]
+)
+def test_other_services_tables_are_no_misspelling(kind):
+    assert misspelt(kind) is None

@@ -78,6 +78,9 @@ def _template(
         document = replace(document, data=data, warnings=(*document.warnings, *files.warnings))
     if "AWS::Include" in text or text.lstrip().startswith("{"):
         text = json.dumps(document.data, separators=(",", ":"), ensure_ascii=False)
+    if options.stage:
+        unused = "The stage is not used, because only a Serverless service has one; give a parameter instead."
+        document = replace(document, warnings=(*document.warnings, unused))
     stem = path.name.partition(".")[0]
     name = stack_name(path.resolve().parent.name if stem == "template" else stem)
     return LoadedTemplate(text, document, name, path.parent, options.parameters)

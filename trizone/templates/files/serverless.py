@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,6 +33,7 @@ _STREAM_MEMBERS: Final = {
     "startingPosition": "StartingPosition",
     "tumblingWindowInSeconds": "TumblingWindowInSeconds",
 }
+_DEPLOYED: Final = ("resources", "functions")
 _SECTIONS: Final = ("Resources", "Parameters", "Conditions", "Mappings", "Outputs", "extensions")
 
 
@@ -53,6 +55,11 @@ class _ServiceCompiler:
         self._environments: dict[str, LinedDict] = {}
 
     def compile(self) -> LoadedTemplate:
+        for key in self._source.data:  # plugins add keys of their own, so only near misses are refused
+            if key not in _DEPLOYED and (meant := get_close_matches(key[:20].lower(), _DEPLOYED, 1, 0.85)):
+                raise TemplateError(
+                    f"There is no section {key[:20]}; write {meant[0]}.", (), *self._source.place((key,))
+                )
         if self._known("self:useDotenv") or as_text(self._known("self:frameworkVersion")).lstrip("^~>= ")[:1] == "4":
             self._variables.read_dotenv(as_text(self._known("sls:stage")))
         template = self._resources()
