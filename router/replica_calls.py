@@ -49,14 +49,6 @@ async def invoke_in_replica(operation: str, body: dict[str, Any], replica: Table
             return
 
 
-async def protected_regions(name: str, context: RequestContext) -> list[str]:
-    """The regions, this one included, whose replica has deletion protection now."""
-    table = await find_table(name, context)
-    regions = [each.region for each in others(table) if is_replica(table, each.region)]
-    replicas = await asyncio.gather(*(describe_replica(name, region, context) for region in regions))
-    return [each.region or context.region for each in (table, *replicas) if each.deletion_protection]
-
-
 async def check_unprotected(name: str, regions: Collection[str], context: RequestContext) -> None:
     """Refuse to remove a protected replica, as DynamoDB does (DDB-TABLE-327)."""
     if not context.catalog.topology.enabled(Feature.STACKS):

@@ -14,6 +14,7 @@ import orjson
 
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.router.context import RequestContext
+from trizone.router.stacks.losses import TableLoss
 from trizone.router.stacks.model import StackResource
 from trizone.router.stacks.provider import Rehearse, Site, Step
 
@@ -109,14 +110,15 @@ class StackCalls:
         """One operation's result."""
         return orjson.loads(await self.context.invoke(name, deepcopy(request), self.context.caller, fixed_id) or b"{}")
 
-    async def has_items(self, table: StackResource) -> bool:
+    async def has_items(self, loss: TableLoss) -> bool | None:
+        """None if only another region could tell."""
+        if loss.is_whole and await self._has_local_items(loss.name):
+            return True
+        return None if loss.is_shared else False
+
+    async def _has_local_items(self, name: str) -> bool:
         """By a consistent Scan, since ItemCount lags."""
-        request: dict[str, Any] = {
-            "TableName": table.physical_id,
-            "Select": "COUNT",
-            "Limit": 1,
-            "ConsistentRead": True,
-        }
+        request: dict[str, Any] = {"TableName": name, "Select": "COUNT", "Limit": 1, "ConsistentRead": True}
         while True:
             try:
                 page = await self.invoke("Scan", request)

@@ -174,7 +174,10 @@ class Stack(msgspec.Struct, omit_defaults=True):
 
 
 class ResourceChange(msgspec.Struct, omit_defaults=True):
-    """A line of a plan. `error` says why it must fail. `has_items` is None unless it is known for a deleted table."""
+    """A line of a plan. `error` says why it must fail. `has_items` is None unless it is known for a deleted table.
+
+    `deleted_regions` are the other regions in which it deletes a replica.
+    """
 
     action: Literal["Add", "Modify", "Remove"]
     logical_id: str
@@ -185,17 +188,23 @@ class ResourceChange(msgspec.Struct, omit_defaults=True):
     retains: bool = False
     deletes_table: bool = False
     has_items: bool | None = None
+    deleted_regions: list[str] = []
     error: str = ""
     path: tuple[str | int, ...] = ()
 
 
 class StackPlan(msgspec.Struct, omit_defaults=True):
-    """What a deployment would do. `skipped` has the types of the resources that Trizone lacks, by logical id."""
+    """What a deployment would do. `skipped` has the types of the resources that Trizone lacks, by logical id.
+
+    `loss` is a sentence on the items that it may delete, and `at_risk` has the keys that confirm this.
+    """
 
     changes: list[ResourceChange] = []
     skipped: dict[str, str] = {}
     warnings: list[str] = []
     is_empty: bool = False
+    loss: str = ""
+    at_risk: list[str] = []
 
 
 class ChangeSet(msgspec.Struct, omit_defaults=True):

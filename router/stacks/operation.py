@@ -16,6 +16,7 @@ from typing import Final
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError
 from trizone.router.stacks.calls import StackCalls
+from trizone.router.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
 from trizone.router.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource
 from trizone.router.stacks.other_replicas import OtherReplicas
 from trizone.router.stacks.planning import PROVIDERS, is_same, obsolete
@@ -44,8 +45,8 @@ class StepFailedError(Exception):
 class ItemsKeptError(PropertyError):
     """The caller has asked to keep items."""
 
-    def __init__(self, table: StackResource) -> None:
-        super().__init__(f"The table {table.physical_id} ({table.logical_id}) has items, so it is not deleted.")
+    def __init__(self, loss: TableLoss, has_items: bool | None) -> None:
+        super().__init__(f"This keeps {loss.describe(has_items)}.")
 
 
 class _TakenOverError(Exception):
@@ -53,10 +54,10 @@ class _TakenOverError(Exception):
 
 
 class StackOperation:
-    """With `keeps_items` it deletes no table that has items."""
+    """It deletes no items that the `guard` covers."""
 
-    def __init__(self, stack: Stack, store: StackStore, calls: StackCalls, *, keeps_items: bool) -> None:
-        self.stack, self.calls, self._store, self._keeps_items = stack, calls, store, keeps_items
+    def __init__(self, stack: Stack, store: StackStore, calls: StackCalls, guard: ItemGuard) -> None:
+        self.stack, self.calls, self._store, self._guard = stack, calls, store, guard
         self._clock, self._saving = calls.context.clock, asyncio.Lock()
 
     async def begin(self, status: str, work: Callable[[], Awaitable[None]]) -> bool:
@@ -104,12 +105,14 @@ class StackOperation:
         return OtherReplicas(resource, self.calls, self.save)
 
     async def check_deletable(self, resource: StackResource, *, is_own_work: bool = False) -> None:
-        """Raises PropertyError. A table that `is_own_work` of this operation is not held by its protection."""
-        if resource.type in TABLE_TYPES and (table := own_table(resource, self.calls.site())) is not None:
-            if table.deletion_protection and not is_own_work:
-                raise PropertyError(PROTECTED)
-            if self._keeps_items and await self.calls.patiently(partial(self.calls.has_items, resource)):
-                raise ItemsKeptError(resource)
+        """Raises PropertyError. What `is_own_work` of this operation is held only by items in this region."""
+        site = self.calls.site()
+        if (table := own_table(resource, site)) is not None and table.deletion_protection and not is_own_work:
+            raise PropertyError(PROTECTED)
+        for loss in self._guard.covered(losses_by_deletion(resource, site)):
+            has_items = await self.calls.patiently(partial(self.calls.has_items, loss))
+            if has_items or (has_items is None and not is_own_work):
+                raise ItemsKeptError(loss, has_items)
         if not is_own_work and (regions := await self.replicas(resource).protected()):
             raise PropertyError(f"{PROTECTED} It is protected in {', '.join(regions)}.")
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from trizone.dynamo.errors import ApiError
 from trizone.router.scaling.names import derived_id
+from trizone.router.stacks.losses import TableLoss, losses_by_deletion, losses_by_update
 from trizone.router.stacks.mapping_provider import MappingProvider
 from trizone.router.stacks.model import (
     TABLE_TYPES,
@@ -97,8 +98,8 @@ def outputs_of(template: StackTemplate, deployed: Deployed) -> list[StackOutput]
 
 def make_plan(
     stack: Stack, wanted: StackInput, template: StackTemplate, seed: str, site: Site, others: list[Stack]
-) -> tuple[StackPlan, list[StackResource]]:
-    """The plan, and the tables that it deletes. `others` are the other stacks. Raises TemplateError."""
+) -> tuple[StackPlan, list[TableLoss]]:
+    """The plan, and the tables and replicas that it deletes. `others` are the other stacks. Raises TemplateError."""
     planner = _Planner(stack, template, seed, site)
     for logical_id in template.resources:
         planner.add(logical_id)
@@ -155,7 +156,7 @@ class _Planner:
         self._stack, self._template, self._seed, self._site = stack, template, seed, site
         self.plan = StackPlan(skipped={each.logical_id: each.type for each in template.skipped})
         self.resources: dict[str, StackResource] = {}
-        self.doomed: list[StackResource] = []
+        self.doomed: list[TableLoss] = []
 
     def add(self, logical_id: str) -> None:
         declared, current = self._template.resources[logical_id], self._stack.resources.get(logical_id)
@@ -199,6 +200,7 @@ class _Planner:
         if not resource.is_settled:
             self._check_name(resource)
             self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
+        self._lose(change, losses_by_update(resource, self._site))
         self.resources[name] = resource
         return resource != current
 
@@ -213,15 +215,19 @@ class _Planner:
 
     def _drop(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
         change.retains = retains
-        if retains or resource.type not in TABLE_TYPES or (table := own_table(resource, self._site)) is None:
+        if retains:
             return
-        if table.deletion_protection:
+        if (table := own_table(resource, self._site)) is not None and table.deletion_protection:
             self.plan.warnings.append(
                 f"{change.logical_id}: {table.name} is protected against deletion, so it stays, outside the stack."
             )
         else:
-            change.deletes_table = True
-            self.doomed.append(resource)
+            self._lose(change, losses_by_deletion(resource, self._site))
+
+    def _lose(self, change: ResourceChange, losses: list[TableLoss]) -> None:
+        change.deletes_table |= any(each.is_whole for each in losses)
+        change.deleted_regions += [region for each in losses for region in each.regions]
+        self.doomed += losses
 
 
 def _differences(old: StackResource, new: StackResource) -> Iterator[str]:

@@ -51,7 +51,10 @@ class StackSource:
 
 @dataclass(frozen=True)
 class PlannedChange:
-    """`action` is create, update, replace or delete. `has_items` is None if the caller may not know."""
+    """`action` is create, update, replace or delete. `has_items` is None if it is unknown.
+
+    `deleted_regions` are the other regions in which a replica is deleted.
+    """
 
     action: str
     logical_id: str
@@ -61,12 +64,16 @@ class PlannedChange:
     retains: bool
     deletes_table: bool
     has_items: bool | None
+    deleted_regions: list[str]
     error: str
 
 
 @dataclass(frozen=True)
 class ProposedChanges:
-    """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ."""
+    """A change set. Even without `changes` it may not be empty: outputs or skipped resources can differ.
+
+    `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
+    """
 
     name: str
     stack_id: str
@@ -75,21 +82,13 @@ class ProposedChanges:
     changes: list[PlannedChange]
     skipped: dict[str, str]
     warnings: list[str]
+    loss: str
+    at_risk: list[str]
 
     def check(self) -> None:
         """Raises RefusedError if applying it must fail."""
         if errors := [printable(each.error) for each in self.changes if each.error]:
             raise RefusedError("\n".join(errors))
-
-    @property
-    def loss(self) -> str:
-        """A sentence on the tables that it deletes, or "" if none of them can have items."""
-        doomed = [each for each in self.changes if each.deletes_table]
-        if all(each.has_items is False for each in doomed):
-            return ""
-        states = {True: "has items", False: "is empty now", None: "may have items"}
-        tables = (f"{each.physical_id} ({each.logical_id}), which {states[each.has_items]}" for each in doomed)
-        return printable(f"This deletes the table {', and the table '.join(tables)}.")
 
 
 class StackClient:
@@ -139,16 +138,16 @@ class StackClient:
             with suppress(ApiError):
                 self._discard(made["StackId"], made["Id"], made_stack=before is None)
 
-    def apply(self, plan: ProposedChanges, *, delete_items: bool) -> DeployedStack:
-        """Without `delete_items`, the router also spares a table whose items arrived after the plan."""
+    def apply(self, plan: ProposedChanges, *, delete_items: bool, is_confirmed: bool = False) -> DeployedStack:
+        """If the plan's loss `is_confirmed`, the router still spares a table that the plan has shown as empty."""
         plan.check()
-        if plan.loss and not delete_items:
+        if plan.loss and not (delete_items or is_confirmed):
             raise ItemsAtRiskError(plan.loss)
         with _sentences():
             if plan.is_empty:
                 stack = self._settled(plan.stack_id)
             else:
-                options = {"KeepItems": not delete_items, "RetainExceptOnCreate": True}
+                options = {"KeepItems": not delete_items, "ConfirmedLosses": plan.at_risk, "RetainExceptOnCreate": True}
                 stack = self._run("ExecuteChangeSet", plan.stack_id, ChangeSetName=plan.id, **options)
                 _check_status(stack, "CREATE_COMPLETE", "UPDATE_COMPLETE")
             left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
@@ -167,11 +166,11 @@ class StackClient:
             except ApiError as error:
                 if error.type != "TableHasItems":
                     raise
-                names = ", ".join(sorted(tables.values()))
-                confirm(printable(f"{error.message} The stack's tables go with it, unless it retains them: {names}."))
+                confirm(printable(error.message))
+                confirmed = error.reasons[0]["AtRisk"] if error.reasons else []
                 if self._find(stack_id) != stack or _tables(self.resources(stack_id)) != tables:
                     raise RefusedError("The stack has changed meanwhile, so it was not deleted.") from None
-                ended = self._run("DeleteStack", stack_id)
+                ended = self._run("DeleteStack", stack_id, KeepItems=True, ConfirmedLosses=confirmed)
             _check_status(ended, "DELETE_COMPLETE")
             return True
 
@@ -345,6 +344,8 @@ def _proposal(described: Members, loaded: LoadedTemplate, kept: list[str]) -> Pr
         [_change(each["ResourceChange"], loaded) for each in described.get("Changes") or ()],
         {each["LogicalResourceId"]: each["ResourceType"] for each in described.get("Skipped") or ()},
         warnings,
+        printable(described.get("Loss", "")),
+        described.get("AtRisk") or [],
     )
 
 
@@ -365,5 +366,6 @@ def _change(change: Members, loaded: LoadedTemplate) -> PlannedChange:
         change.get("PolicyAction", "").endswith("Retain"),
         change.get("DeletesTable") == "true",
         {"true": True, "false": False}.get(change.get("HasItems", "")),
+        change.get("DeletedRegions") or [],
         _located(change["Error"], loaded) if change.get("Error") else "",
     )

@@ -10,10 +10,10 @@ from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.descriptions import execution_status
 from trizone.router.apis.cloudformation.request import Body, PlannedInput, StackRequest
 from trizone.router.stacks.deployment import DeploymentOrder, StackDeployment
-from trizone.router.stacks.model import REVIEW, TABLE_TYPES, TOKENS_KEPT, ChangeSet, Stack, StackResource
-from trizone.router.stacks.operation import ItemsKeptError, StackOperation
+from trizone.router.stacks.losses import ItemGuard, TableLoss, at_risk, losses_by_deletion
+from trizone.router.stacks.model import REVIEW, TOKENS_KEPT, ChangeSet, Stack, StackPlan
+from trizone.router.stacks.operation import StackOperation
 from trizone.router.stacks.planning import export_conflict, obsolete
-from trizone.router.stacks.table_provider import own_table
 
 _NOT_UPDATABLE: Final = ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "DELETE_COMPLETE")
 
@@ -69,7 +69,8 @@ async def delete_stack(request: StackRequest) -> Body:
     if any(each.export for each in stack.outputs) and (reason := export_conflict(stack, [], await request.others())):
         raise validation(stack.input.hide(reason))
     doomed = [each for each, retains in obsolete(stack) if not retains and each.logical_id not in retained]
-    operation = await _operation(request, stack, doomed)
+    site = request.calls.site()
+    operation = await _operation(request, stack, [loss for each in doomed for loss in losses_by_deletion(each, site)])
     is_forced = request.body.get("DeletionMode") == "FORCE_DELETE_STACK"
     stack.change_set = ""
     if not await operation.begin("DELETE_IN_PROGRESS", lambda: operation.delete_stack(retained, is_forced=is_forced)):
@@ -111,7 +112,7 @@ async def create_change_set(request: StackRequest) -> Body:
         )
     stack, seed = stack or _new_stack(request), context.new_id()
     planned = await request.plan(stack, await request.input(stack.input), seed)
-    await request.count_items(planned)
+    await request.count_items(stack, planned)
     if not stack.revision:
         await store.prepare_new()
         stack.report(REVIEW, stack.created, "User Initiated")
@@ -134,8 +135,7 @@ async def execute_change_set(request: StackRequest) -> Body:
         reason = f"ChangeSet [{change_set.id}] cannot be executed in its current execution status of [{status}]"
         raise ApiError("InvalidChangeSetStatus", reason)
     planned = await request.plan(stack, change_set.input, change_set.seed)
-    shown = Counter(each.logical_id for each in change_set.plan.changes if each.deletes_table)
-    if unseen := Counter(each.logical_id for each in planned.doomed) - shown:
+    if unseen := _deletions(planned.plan) - _deletions(change_set.plan):
         raise ApiError("InvalidChangeSetStatus", f"The change set would now delete {min(unseen)}; create a new one.")
     stack.change_set = change_set.id
     if not await _deploy(request, stack, planned, change_set.seed, change_set.on_failure):
@@ -155,6 +155,13 @@ async def delete_change_set(request: StackRequest) -> Body:
     return {}
 
 
+def _deletions(plan: StackPlan) -> Counter[str]:
+    tables = Counter(each.logical_id for each in plan.changes if each.deletes_table)
+    return tables + Counter(
+        f"{each.logical_id} in {region}" for each in plan.changes for region in each.deleted_regions
+    )
+
+
 async def _deploy(request: StackRequest, stack: Stack, planned: PlannedInput, seed: str, on_failure: str) -> bool:
     body = request.body
     on_failure = on_failure or ("DO_NOTHING" if body.get("DisableRollback") else "ROLLBACK")
@@ -163,16 +170,16 @@ async def _deploy(request: StackRequest, stack: Stack, planned: PlannedInput, se
     return await StackDeployment(await _operation(request, stack, planned.doomed), order).begin()
 
 
-async def _operation(request: StackRequest, stack: Stack, doomed: list[StackResource]) -> StackOperation:
+async def _operation(request: StackRequest, stack: Stack, doomed: list[TableLoss]) -> StackOperation:
     """With KeepItems, tables are checked now, when a refusal changes nothing, and again before their deletion."""
-    keeps_items, calls = request.body.get("KeepItems", False), request.calls
-    for each in doomed if keeps_items else ():
-        if each.type in TABLE_TYPES and own_table(each, calls.site()) and await calls.has_items(each):
-            raise ApiError("TableHasItems", stack.input.hide(ItemsKeptError(each).message))
+    guard = ItemGuard(request.body.get("KeepItems", False), frozenset(request.body.get("ConfirmedLosses", ())))
+    sentence, keys = at_risk([(each, await request.calls.has_items(each)) for each in guard.covered(doomed)])
+    if keys:
+        raise ApiError("TableHasItems", stack.input.hide_in_value(sentence), reasons=[{"AtRisk": keys}])
     stack.token = request.body.get("ClientRequestToken", "")
     if token := request.token():
         stack.tokens = dict([*stack.tokens.items(), (token, request.context.operation)][-TOKENS_KEPT:])
-    return StackOperation(stack, request.store, calls, keeps_items=keeps_items)
+    return StackOperation(stack, request.store, request.calls, guard)
 
 
 def _is_repeated(request: StackRequest, stack: Stack) -> bool:

@@ -107,6 +107,8 @@ async def describe_change_set(request: StackRequest) -> Body:
         "Changes": [{"Type": "Resource", "ResourceChange": _change(each)} for each in plan.changes],
         "Skipped": _skipped(plan.skipped),
         "Warnings": plan.warnings,
+        "Loss": plan.loss,
+        "AtRisk": plan.at_risk,
     }
 
 
@@ -268,6 +270,7 @@ def _change(change: ResourceChange) -> Body:
         "Details": [{"Target": each, "Evaluation": "Static"} for each in targets],
         "DeletesTable": change.deletes_table,
         "HasItems": change.has_items,
+        "DeletedRegions": change.deleted_regions,
         "Error": {"Reason": change.error, "Path": orjson.dumps(change.path).decode()} if change.error else None,
     }
 

@@ -16,7 +16,8 @@ from trizone.router.apis.cloudformation.protocol import decoded
 from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
 from trizone.router.stacks.calls import StackCalls, in_turn
-from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan, StackResource
+from trizone.router.stacks.losses import TableLoss, at_risk
+from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan
 from trizone.router.stacks.planning import make_plan
 from trizone.router.stacks.store import StackStore, check_size
 from trizone.router.tables.tags import tags_of
@@ -31,12 +32,12 @@ PARAMETER_LENGTH_MAX: Final = 4_096
 
 
 class PlannedInput(NamedTuple):
-    """A template with its plan, and the tables that the plan deletes."""
+    """A template with its plan, and the tables and replicas that the plan deletes."""
 
     wanted: StackInput
     template: StackTemplate
     plan: StackPlan
-    doomed: list[StackResource]
+    doomed: list[TableLoss]
 
 
 class StackRequest:
@@ -145,13 +146,19 @@ class StackRequest:
         """All stacks but the request's."""
         return [each for each in await self.store.all() if each.name != self.name]
 
-    async def count_items(self, planned: PlannedInput) -> None:
+    async def count_items(self, stack: Stack, planned: PlannedInput) -> None:
         """Note in the plan which tables have items. That stays unknown for a table which the caller may not scan."""
-        for change, table in zip(
-            (each for each in planned.plan.changes if each.deletes_table), planned.doomed, strict=True
-        ):
+        plan, counted = planned.plan, list[tuple[TableLoss, bool | None]]()
+        for loss in planned.doomed:
+            has_items = None
             with suppress(ApiError):
-                change.has_items = await self.calls.has_items(table)
+                has_items = await self.calls.has_items(loss)
+            counted.append((loss, has_items))
+        of_tables = (has_items for loss, has_items in counted if loss.is_whole)
+        for change, has_items in zip((each for each in plan.changes if each.deletes_table), of_tables, strict=True):
+            change.has_items = has_items
+        sentence, plan.at_risk = at_risk(counted)
+        plan.loss = stack.input.hide_in_value(planned.wanted.hide_in_value(sentence))
 
 
 def _referred(template: StackTemplate, parameters: list[str]) -> list[str]:

@@ -1,4 +1,6 @@
-"""The members of requests: those of CloudFormation's service model, and Trizone's `KeepItems`.
+"""The members of requests: those of CloudFormation's service model, and Trizone's own.
+
+`KeepItems` refuses to delete items, except for the `ConfirmedLosses`: keys from the `AtRisk` of a plan or a refusal.
 
 Each is applied, harmless or refused. Harmless ones concern what Trizone lacks, such as IAM resources or nested stacks.
 """
@@ -33,7 +35,7 @@ INPUTS: Final = {
         f"{_DEPLOYING} {_EXECUTING} OnFailure EnableTerminationProtection TimeoutInMinutes", "StackName"
     ),
     "UpdateStack": _structure(f"{_DEPLOYING} {_EXECUTING} UsePreviousTemplate KeepItems", "StackName"),
-    "DeleteStack": _structure("RetainResources ClientRequestToken DeletionMode KeepItems", "StackName"),
+    "DeleteStack": _structure("RetainResources ClientRequestToken DeletionMode KeepItems ConfirmedLosses", "StackName"),
     "DescribeStacks": _structure("StackName NextToken"),
     "ListStacks": _structure("StackStatusFilter NextToken"),
     "CreateChangeSet": _structure(
@@ -41,7 +43,7 @@ INPUTS: Final = {
         "StackName ChangeSetName",
     ),
     "DescribeChangeSet": _structure("StackName NextToken IncludePropertyValues", "ChangeSetName"),
-    "ExecuteChangeSet": _structure(f"StackName {_EXECUTING} KeepItems", "ChangeSetName"),
+    "ExecuteChangeSet": _structure(f"StackName {_EXECUTING} KeepItems ConfirmedLosses", "ChangeSetName"),
     "DeleteChangeSet": _structure("StackName", "ChangeSetName"),
     "ListChangeSets": _structure("NextToken", "StackName"),
     "DescribeStackEvents": _structure("NextToken", "StackName"),
@@ -68,6 +70,7 @@ SHAPES: Final[dict[str, dict[str, Any]]] = {
     "ChangeSetType": _choice("CREATE", "UPDATE"),
     "ClientRequestToken": _text(128),
     "ClientToken": _text(128),
+    "ConfirmedLosses": _list("Word", 2_000),
     "DeletionMode": _choice("STANDARD", "FORCE_DELETE_STACK"),
     "Description": _text(1_024),
     "Key": _text(128),

@@ -12,7 +12,7 @@ from tests.support.samples.autoadmin import sample_table
 from trizone.dynamo.regions import REQUEST_S, made_global, settings_of
 from trizone.dynamo.table import ReplicaRequest
 from trizone.replicator.shared_settings import with_request_served
-from trizone.router.replica_calls import describe_replica, invoke_in_replica, protected_regions
+from trizone.router.replica_calls import describe_replica, invoke_in_replica
 
 
 @pytest.fixture(scope="module")
@@ -44,9 +44,10 @@ def test_settings_are_in_force_there_and_only_there(regions):
     assert west.describe_contributor_insights(TableName=name)["ContributorInsightsStatus"].startswith("ENABL")
     backups = west.describe_continuous_backups(TableName=name)["ContinuousBackupsDescription"]
     assert backups["PointInTimeRecoveryDescription"]["RecoveryPeriodInDays"] == 7
-    assert regions.run(protected_regions(name, context)) == [WEST]
+    assert regions.run(describe_replica(name, WEST, context)).deletion_protection
+    assert not east.describe_table(TableName=name)["Table"]["DeletionProtectionEnabled"]
     west.update_table(TableName=name, DeletionProtectionEnabled=False)
-    assert regions.run(protected_regions(name, context)) == []
+    assert not regions.run(describe_replica(name, WEST, context)).deletion_protection
 
 
 def test_a_protected_replica_cannot_be_removed(regions):

@@ -180,6 +180,25 @@ def test_a_confirmed_deletion_covers_only_the_tables_that_were_named(cluster, te
     assert (table in tables(cluster)) == changes
 
 
+@pytest.mark.parametrize("command", ["deploy", "delete"])
+def test_a_confirmation_spares_a_table_that_it_called_empty(cluster, stack, template, monkeypatch, command):
+    template.write_text(TEMPLATE + "  Second: {Type: AWS::Serverless::SimpleTable}\n")
+    full, empty = filled(cluster, template), cluster.deploy(template).tables["Second"]
+    template.write_text(TEMPLATE.replace("OrderItems", "Third"))
+    words = (command, template if command == "deploy" else template.stem)
+
+    def confirm(loss):
+        assert f"{full} (OrderItems), which has items" in loss
+        assert f"{empty} (Second), which is empty now" in loss
+        cluster.client().put_item(TableName=empty, Item=ITEM)
+
+    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", confirm)
+    code, _, error = stack(*words)
+    assert (code, empty in error, {full, empty} <= set(tables(cluster))) == (1, True, True)
+    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    assert (stack(*words)[0], {full, empty} & set(tables(cluster))) == (0, set())
+
+
 def test_a_failed_creation_can_be_repeated(cluster, template):
     api, taken = cluster.client("cloudformation"), filled(cluster, template)
     body = TEMPLATE.replace("BillingMode", f"TableName: {taken}\n      BillingMode")

@@ -2,10 +2,11 @@
 
 import pytest
 
-from tests.integration.stacks.driver import ITEM
+from tests.integration.stacks.driver import ITEM, refusal
 from tests.support.launching import eventually
-from tests.support.samples.stacks import PROTECTED, RECOVERY, STREAM, TTL, global_table, table
+from tests.support.samples.stacks import PROTECTED, RECOVERY, STREAM, TTL, global_table, table, template
 from trizone import Cluster
+from trizone.__main__ import main
 
 pytestmark = pytest.mark.slow
 OTHER = "eu-west-1"
@@ -95,6 +96,32 @@ def test_cdks_custom_replica_is_added_and_removed(stack, cluster):
     assert stack.deploy(Orders=table(**STREAM), Copy=replica) == "unchanged"
     assert (stack.deploy(Orders=table(**STREAM)), "Replicas" in stack.table()) == ("UPDATE_COMPLETE", False)
     is_gone(cluster, stack.physical())
+
+
+@pytest.mark.parametrize("is_custom", [False, True])
+def test_a_replica_never_counts_as_empty(stack, cluster, tmp_path, capsys, monkeypatch, is_custom):
+    replica = {"Type": "Custom::DynamoDBReplica", "Properties": {"TableName": {"Ref": "Orders"}, "Region": OTHER}}
+    alone = {"Orders": table(**STREAM) if is_custom else global_table()}
+    stack.keep_items()
+    stack.deploy(**(alone | {"Copy": replica} if is_custom else {"Orders": global_table(OTHER)}))
+    assert refusal(stack.deploy, **alone)[0] == "TableHasItems"
+    assert "may have items in another region" in refusal(stack.delete)[1]
+    (file := tmp_path / f"{stack.name}.json").write_text(template(**alone))
+    command = ["stack", "deploy", str(file), "--endpoint", cluster.endpoint]
+    assert (main(command), len(stack.table()["Replicas"])) == (1, 1)
+    assert f"the replica in {OTHER} is deleted" in capsys.readouterr().out
+    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    assert (main(command), "Replicas" in stack.table()) == (0, False)
+
+
+def test_a_guarded_creation_rolls_back_and_a_confirmed_deletion_ends(stack, cluster, refuse, monkeypatch):
+    stack.keep_items()
+    stack.deploy(Orders=global_table(OTHER))
+    refuse("UpdateTimeToLive")
+    assert stack.deploy(Orders=global_table(OTHER), New=global_table(OTHER, **TTL)) == "UPDATE_ROLLBACK_COMPLETE"
+    stack.fill()
+    monkeypatch.setattr("trizone.cli.stacks.actions._confirm", lambda _: None)
+    assert (main(["stack", "delete", stack.name, "--endpoint", cluster.endpoint]), stack.tables()) == (0, [])
 
 
 def test_a_stack_does_not_adopt_a_replica_that_somebody_else_has_made(stack):

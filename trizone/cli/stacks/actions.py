@@ -33,7 +33,7 @@ def deploy(arguments: argparse.Namespace) -> int:
         if proposed.loss and not arguments.delete_items:
             _confirm(proposed.loss)
         with _advice():
-            stack = client.apply(proposed, delete_items=arguments.delete_items or bool(proposed.loss))
+            stack = client.apply(proposed, delete_items=arguments.delete_items, is_confirmed=True)
     show_end(proposed, stack, report)
     if arguments.json:
         print(json.dumps(asdict(stack), indent=2))
@@ -140,6 +140,7 @@ def _details(change: PlannedChange) -> str:
         change.physical_id if change.type.endswith("Table") else "",
         ", ".join(change.properties),
         f"{table} is deleted {items}" if change.deletes_table else "",
+        *(f"the replica in {region} is deleted with any items" for region in change.deleted_regions),
         f"{table} is retained" if change.retains else "",
         "would fail" if change.error else "",
     )
