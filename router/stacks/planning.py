@@ -27,7 +27,13 @@ from trizone.router.stacks.model import (
 )
 from trizone.router.stacks.provider import Provider, Site
 from trizone.router.stacks.scaling_provider import PolicyProvider, TargetProvider
-from trizone.router.stacks.table_provider import ReplicaProvider, TableProvider, check_new_replicas, own_table
+from trizone.router.stacks.table_provider import (
+    ReplicaProvider,
+    TableProvider,
+    check_new_indexes,
+    check_new_replicas,
+    own_table,
+)
 from trizone.templates import kinds
 from trizone.templates.stack import Deployed, StackTemplate, TemplateError
 
@@ -197,6 +203,7 @@ class _Planner:
                 self._drop(change, old, retains=resource.replace_policy != "Delete")
             elif resource.type in TABLE_TYPES:
                 check_new_replicas(old, resource.definition, self._site)
+                check_new_indexes(old, resource.definition, self._site)
         if not resource.is_settled:
             self._check_name(resource)
             self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
@@ -211,7 +218,10 @@ class _Planner:
         live = [each for each in namesakes if not is_same(each, table) and own_table(each, self._site)]
         for other in (*self.resources.values(), *live):
             if other.type in TABLE_TYPES and other.physical_id == table.physical_id:
-                raise PropertyError(f"{table.physical_id} already exists in stack as {other.logical_id}.", "TableName")
+                is_renamed = other.logical_id not in self._template.resources
+                advice = f"Keep the logical id {other.logical_id}, or choose" if is_renamed else "Choose"
+                taken = f"{table.physical_id} already exists in stack as {other.logical_id}."
+                raise PropertyError(f"{taken} {advice} another TableName.", "TableName")
 
     def _drop(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
         change.retains = retains

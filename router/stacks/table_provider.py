@@ -111,6 +111,19 @@ def check_new_replicas(old: StackResource, new: Definition, site: Site) -> None:
             raise _foreign_replica(table.name, region, "Replicas")
 
 
+def check_new_indexes(old: StackResource, new: Definition, site: Site) -> None:
+    """As `check_new_replicas`, for global indexes."""
+    known = {name for each in (old.definition, *old.earlier) for name in each.get(definitions.INDEXES, ())}
+    added = new.get(definitions.INDEXES, {}).keys() - known
+    for index in table.global_indexes if (table := own_table(old, site)) else ():
+        if index.name in added and index.status != "DELETING":
+            raise PropertyError(
+                f"The table {old.physical_id} has an index {index.name} that this stack did not create. "
+                "Delete that index first, or choose another name.",
+                definitions.INDEXES,
+            )
+
+
 def bare(definition: Definition) -> Definition:
     """What is left of a table just before its deletion."""
     return {name: value for name, value in definition.items() if name not in ("Replicas", "Scaling")}
@@ -124,6 +137,9 @@ def unprotect(resource: StackResource, site: Site) -> Requests:
 
 def _warnings(resource: StackResource, site: Site) -> Iterator[str]:
     wanted = resource.definition
+    ttl, table = definitions.ttl_attribute(wanted), own_table(resource, site)
+    if ttl and table is not None and ttl != table.ttl_attribute and resource.touches(definitions.ttl_attribute):
+        yield f"Time to live is enabled, so existing items whose attribute {ttl} is a past time will be deleted."
     if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
         yield "The Kinesis destination stays inactive, because the setting kinesis_endpoint is empty."
     for region, replica in wanted.get("Replicas", {}).items():
@@ -172,7 +188,11 @@ def _state(resource: StackResource, table: Table, site: Site) -> TableState:
 
 
 def _taken(name: str) -> PropertyError:
-    return PropertyError(f"The table {name} already exists, and this stack did not create it.", "TableName")
+    return PropertyError(
+        f"The table {name} already exists outside this stack, and a stack adopts no table, not even one that it has "
+        "retained. Choose another TableName, or delete that table first.",
+        "TableName",
+    )
 
 
 def _foreign_replica(name: str, region: str, member: str) -> PropertyError:

@@ -23,7 +23,6 @@ from trizone.stacks import DeployedStack
 from trizone.templates import kinds
 from trizone.templates.errors import TemplateError
 from trizone.templates.files.loading import LoadedTemplate, LoadOptions, load
-from trizone.templates.parameters import declared_parameters
 
 Members: TypeAlias = dict[str, Any]
 
@@ -120,7 +119,6 @@ class StackClient:
         with _sentences(loaded):
             before = self._deployable(name)
             is_new = before is None or before["StackStatus"] == REVIEW
-            kept = [] if before is None or is_new else self._kept_parameters(before, loaded)
             parameters = [{"ParameterKey": key, "ParameterValue": value} for key, value in loaded.parameters.items()]
             made = self._call(
                 "CreateChangeSet",
@@ -128,12 +126,13 @@ class StackClient:
                 ChangeSetName=f"trizone-{uuid.uuid4()}",
                 ChangeSetType="CREATE" if is_new else "UPDATE",
                 TemplateBody=loaded.body,
-                Parameters=[*parameters, *({"ParameterKey": key, "UsePreviousValue": True} for key in kept)],
+                Parameters=parameters,
+                KeepParameters=True,
             )
         try:
             with _sentences():
                 described = self._call("DescribeChangeSet", ChangeSetName=made["Id"])
-            yield _proposal(described, loaded, kept)
+            yield _proposal(described, loaded)
         finally:
             with suppress(ApiError):
                 self._discard(made["StackId"], made["Id"], made_stack=before is None)
@@ -153,6 +152,12 @@ class StackClient:
             left = [] if plan.is_empty or not stack.get("StackStatusReason") else [stack["StackStatusReason"]]
             tables = _tables(self.resources(plan.stack_id))
         outputs = {each["OutputKey"]: each["OutputValue"] for each in stack.get("Outputs") or ()}
+        left += [
+            f"The {kind} {key} is masked, because it has the value of a NoEcho parameter."
+            for kind, values in (("name of the table", tables), ("output", outputs))
+            for key, value in values.items()
+            if MASK in value
+        ]
         return DeployedStack(plan.name, tables, outputs, plan.skipped, [*plan.warnings, *left], not plan.is_empty)
 
     def delete(self, name: str, *, delete_items: bool, confirm: Callable[[str], None]) -> bool:
@@ -204,16 +209,6 @@ class StackClient:
             self._call("DeleteStack", StackName=stack["StackId"], KeepItems=True)
             return self._settled_or_none(name)
         return stack
-
-    def _kept_parameters(self, stack: Members, loaded: LoadedTemplate) -> list[str]:
-        """Those that an earlier deployment was given. The others follow the template's defaults."""
-        declared = declared_parameters(loaded.document)
-        values = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters") or ()}
-        if not (omitted := [key for key in declared if key in values and key not in loaded.parameters]):
-            return []
-        before = self._call("GetTemplateSummary", StackName=stack["StackId"]).get("Parameters") or ()
-        defaults = {each["ParameterKey"]: each.get("DefaultValue") for each in before}
-        return [key for key in omitted if values[key] == MASK or values[key] != defaults.get(key)]
 
     def _discard(self, stack_id: str, change_set: str, *, made_stack: bool) -> None:
         stack = self._find(stack_id)
@@ -330,10 +325,9 @@ def _located(error: Mapping[str, Any], loaded: LoadedTemplate) -> str:
     return str(TemplateError(error["Reason"], path, *loaded.document.place(path)))
 
 
-def _proposal(described: Members, loaded: LoadedTemplate, kept: list[str]) -> ProposedChanges:
+def _proposal(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
     warnings = [*loaded.document.warnings]
     warnings += [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
-    warnings += [f"The parameter {key} keeps its earlier value." for key in kept]
     if loaded.region not in (None, region := described["StackId"].split(":")[3]):
         warnings.append(f"The template is meant for {loaded.region}, and this cluster is {region}.")
     return ProposedChanges(

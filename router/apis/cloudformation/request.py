@@ -125,9 +125,14 @@ class StackRequest:
 
         def work() -> PlannedInput:
             declared = declared_parameters(document := parse(wanted.template))
-            given, defaults = wanted.parameters, {name: each.default for name, each in declared.items()}
+            omitted = declared.keys() - wanted.parameters.keys() if self.body.get("KeepParameters") else set()
+            kept = _chosen(stack.input, omitted)
+            given, defaults = kept | wanted.parameters, {name: each.default for name, each in declared.items()}
             wanted.parameters = {name: value for name, value in defaults.items() if value is not None} | given
-            wanted.hidden = sorted({*wanted.hidden, *(name for name, each in declared.items() if each.no_echo)})
+            still_hidden = kept.keys() & stack.input.hidden
+            wanted.hidden = sorted(
+                {*wanted.hidden, *still_hidden, *(name for name, each in declared.items() if each.no_echo)}
+            )
             scope = StackScope(stack.name, site.region, site.account_id, stack.id)
             template = StackTemplate(document, scope, given, exports.get)
             if template.unused:
@@ -135,7 +140,9 @@ class StackRequest:
             wanted.exposed = _referred(template, wanted.hidden)
             wanted.description = template.description[:1_024]
             check_size(replace(stack, input=wanted, events=[], resources={}), TEMPLATE_SHARE)
-            return PlannedInput(wanted, template, *make_plan(stack, wanted, template, seed, site, others))
+            plan, doomed = make_plan(stack, wanted, template, seed, site, others)
+            plan.warnings += [f"The parameter {name} keeps its earlier value." for name in kept]
+            return PlannedInput(wanted, template, plan, doomed)
 
         try:
             return await in_turn(work)
@@ -159,6 +166,13 @@ class StackRequest:
             change.has_items = has_items
         sentence, plan.at_risk = at_risk(counted)
         plan.loss = stack.input.hide_in_value(planned.wanted.hide_in_value(sentence))
+
+
+def _chosen(before: StackInput, names: set[str]) -> dict[str, str]:
+    """The earlier values of these parameters that were not their defaults. A client cannot tell under NoEcho."""
+    values = {name: value for name, value in before.parameters.items() if name in names}
+    declared = declared_parameters(parse(before.template)) if values else {}
+    return {name: value for name, value in values.items() if value != declared[name].default}
 
 
 def _referred(template: StackTemplate, parameters: list[str]) -> list[str]:

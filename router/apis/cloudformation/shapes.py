@@ -1,6 +1,7 @@
 """The members of requests: those of CloudFormation's service model, and Trizone's own.
 
 `KeepItems` refuses to delete items, except for the `ConfirmedLosses`: keys from the `AtRisk` of a plan or a refusal.
+`KeepParameters` keeps the values of omitted parameters, unless they were their defaults.
 
 Each is applied, harmless or refused. Harmless ones concern what Trizone lacks, such as IAM resources or nested stacks.
 """
@@ -39,7 +40,8 @@ INPUTS: Final = {
     "DescribeStacks": _structure("StackName NextToken"),
     "ListStacks": _structure("StackStatusFilter NextToken"),
     "CreateChangeSet": _structure(
-        f"{_DEPLOYING} UsePreviousTemplate ChangeSetType Description ClientToken OnStackFailure IncludeNestedStacks",
+        f"{_DEPLOYING} UsePreviousTemplate ChangeSetType Description ClientToken OnStackFailure IncludeNestedStacks "
+        "KeepParameters",
         "StackName ChangeSetName",
     ),
     "DescribeChangeSet": _structure("StackName NextToken IncludePropertyValues", "ChangeSetName"),
@@ -58,7 +60,7 @@ INPUTS: Final = {
 }
 _FLAGS: Final = (
     *("DisableRollback", "EnableTerminationProtection", "IncludeNestedStacks", "IncludePropertyValues", "KeepItems"),
-    *("RetainExceptOnCreate", "UsePreviousTemplate", "UsePreviousValue"),
+    *("KeepParameters", "RetainExceptOnCreate", "UsePreviousTemplate", "UsePreviousValue"),
 )
 SHAPES: Final[dict[str, dict[str, Any]]] = {
     **INPUTS,

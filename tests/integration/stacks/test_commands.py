@@ -111,6 +111,35 @@ def test_a_shell_gets_values_unchanged_and_a_terminal_no_controls(stack, templat
     assert "\\n\\x9b" in stack("deploy", template)[1]
 
 
+def test_a_secret_follows_its_default_until_it_is_given_and_its_mask_is_reported(cluster, template):
+    def deploy(default, **parameters):
+        text = TEMPLATE.replace("Default: none", f"Default: {template.stem}-{default}, NoEcho: true")
+        template.write_text(text.replace("BillingMode", "TableName: !Ref Note\n      BillingMode"))
+        warnings = " ".join(cluster.deploy(template, parameters=parameters).warnings)
+        assert "table OrderItems is masked" in warnings
+        return [each.split("-")[-1] for each in tables(cluster) if template.stem in each], "keeps its" in warnings
+
+    assert [deploy("one"), deploy("two")] == [(["one"], False), (["two"], False)]
+    assert [deploy("two", Note=f"{template.stem}-own"), deploy("three")] == [(["own"], False), (["own"], True)]
+
+
+def test_a_plan_warns_of_time_to_live_on_an_existing_table(stack, template):
+    stack("deploy", template)
+    ttl = "TimeToLiveSpecification: {Enabled: true, AttributeName: ends}\n      BillingMode"
+    template.write_text(TEMPLATE.replace("BillingMode", ttl))
+    assert "attribute ends is a past time will be deleted" in stack("plan", template)[1]
+    assert "past time" not in stack("plan", template, "--name", "another")[1]
+
+
+def test_a_taken_name_gets_advice(stack, template):
+    named = TEMPLATE.replace("BillingMode", f"TableName: {template.stem}\n      BillingMode")
+    template.write_text(named)
+    stack("deploy", template)
+    assert "outside this stack" in stack("plan", template, "--name", "another")[2]
+    template.write_text(named.replace("OrderItems", "Renamed"))
+    assert "Keep the logical id OrderItems" in stack("plan", template)[2]
+
+
 def test_a_given_parameter_stays_and_the_others_follow_their_defaults(cluster, template):
     table = cluster.deploy(template, parameters={"Key": "other"}).tables
     template.write_text(template.read_text().replace("none", "newer"))

@@ -12,6 +12,7 @@ from tests.support.samples.stacks import (
     PROTECTED,
     TTL,
     global_table,
+    index,
     scaling_policy,
     table,
     target,
@@ -92,6 +93,20 @@ def test_keep_items_spares_a_table_that_gets_an_item_while_it_is_busy(stack, mon
 
     monkeypatch.setattr(StackCalls, "invoke", busy)
     assert (stack.delete(), stack.items(name)) == ("DELETE_FAILED", [ITEM])
+
+
+@pytest.mark.parametrize("projection", ["ALL", "KEYS_ONLY"])
+def test_a_rollback_leaves_an_index_that_somebody_else_has_made(stack, refuse, projection):
+    stack.deploy(Orders=table())
+    stack.dynamodb.update_table(
+        TableName=stack.physical(),
+        AttributeDefinitions=[{"AttributeName": "own", "AttributeType": "S"}],
+        GlobalSecondaryIndexUpdates=[{"Create": index("own", projection)}],
+    )
+    refuse("UpdateTimeToLive")
+    assert stack.deploy(Orders=table(indexes=["own"], **TTL)) == "UPDATE_ROLLBACK_COMPLETE"
+    assert "index own that this stack did not create" in stack.reason
+    assert [each["IndexStatus"] != "DELETING" for each in stack.table()["GlobalSecondaryIndexes"]] == [True]
 
 
 def test_a_deployment_restores_what_a_failed_deletion_has_removed(stack, cluster, refuse):
