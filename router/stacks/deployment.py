@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from trizone.router.scaling.names import derived_id
 from trizone.router.stacks.calls import aside
+from trizone.router.stacks.losses import losses_by_update
 from trizone.router.stacks.model import REVIEW, TABLE_TYPES, StackInput, StackPlan, StackResource
 from trizone.router.stacks.operation import StackOperation, StepFailedError, summary
 from trizone.router.stacks.planning import (
@@ -186,6 +187,8 @@ class StackDeployment:
             return
         if is_same(old, resource):
             wanted = (old.earlier or [old.definition])[0]
+            if losses_by_update(redefined(old, wanted), self._calls.site()):
+                wanted = old.definition  # an earlier, unfinished operation made a replica, which may have items by now
             unprotecting = self._operation.replicas(resource).unprotect(kept=old.definition.get("Replicas", ()))
             await self._operation.attempt(resource, "UPDATE", unprotecting)
             policies = {"deletion_policy": old.deletion_policy, "replace_policy": old.replace_policy}

@@ -121,7 +121,7 @@ class StackOperation:
 
         async def check_again() -> None:
             """Before each attempt, because items may arrive while replicas are removed or the table is busy."""
-            await self.check_deletable(resource)
+            await self.check_deletable(resource, is_own_work=is_own_work)
             await self.save()
 
         async def delete() -> None:

@@ -209,7 +209,7 @@ class _Planner:
             self.plan.warnings += [f"{name}: {each}" for each in PROVIDERS[resource.type].check(resource, self._site)]
         self._lose(change, losses_by_update(resource, self._site))
         self.resources[name] = resource
-        return resource != current
+        return resource != current or bool(change.deleted_regions)
 
     def _check_name(self, table: StackResource) -> None:
         if table.type not in TABLE_TYPES:

@@ -16,7 +16,7 @@ from trizone.router.shapes.validation import OperationShape
 
 CONTENT_TYPE: Final = b"text/xml"
 NAMESPACE: Final = "http://cloudformation.amazonaws.com/doc/2010-05-15/"
-FIELDS_MAX: Final = 1_500
+FIELDS_MAX: Final = 2_100  # a confirmation may name each of a template's 2,000 resources
 FIELD_BYTES_MAX: Final = 1 << 14
 FORM_BYTES_MAX: Final = 1 << 18
 """Both without the template."""

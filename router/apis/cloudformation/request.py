@@ -172,7 +172,7 @@ def _chosen(before: StackInput, names: set[str]) -> dict[str, str]:
     """The earlier values of these parameters that were not their defaults. A client cannot tell under NoEcho."""
     values = {name: value for name, value in before.parameters.items() if name in names}
     declared = declared_parameters(parse(before.template)) if values else {}
-    return {name: value for name, value in values.items() if value != declared[name].default}
+    return {name: value for name, value in values.items() if name in declared and value != declared[name].default}
 
 
 def _referred(template: StackTemplate, parameters: list[str]) -> list[str]:

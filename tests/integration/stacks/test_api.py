@@ -146,7 +146,7 @@ def test_an_unused_secret_does_not_spoil_a_tables_name(stack):
         ({"TemplateBody": b"\xff"}, "UTF-8"),
         ({"TemplateBody": "Resources: ["}, "line"),
         ({"TemplateBody": template(Orders=table(policies={"DeletionPolicy": "Snapshot"}))}, "DeletionPolicy"),
-        ({f"Tags.member.{number}.Key": "k" for number in range(2_000)}, "too many members"),
+        ({f"Tags.member.{number}.Key": "k" for number in range(2_200)}, "too many members"),
         ({}, "TemplateBody"),
     ],
 )

@@ -10,6 +10,7 @@ from contextlib import closing, nullcontext
 import pytest
 
 from tests.support.launching import Up, finished, running, trizone_command
+from tests.support.samples import stacks as samples
 from trizone import Cluster
 from trizone.__main__ import main, parser
 from trizone.cli.stacks.commands import template_words
@@ -302,3 +303,12 @@ def test_the_container_takes_its_stack_from_a_variable(monkeypatch):
 def test_released_abbreviations_stay():
     given = parser().parse_args(["up", "--s", "a=b", "--n", "2", "--par", "1GB", "--p", "1", "--c", "keys"])
     assert (given.set, given.nodes_per_zone, given.partition_bytes, given.port) == ([("a", "b")], 2, 10**9, 1)
+
+
+def test_a_stand_in_may_later_be_declared(trizone_cluster, tmp_path):
+    orders, file = samples.table(TableName={"Ref": "Name"}), tmp_path / "shop.json"
+    file.write_text(samples.template(Orders=orders, Name={"Type": "AWS::SQS::Queue"}))
+    trizone_cluster.deploy(file, parameters={"Name": "given"})
+    declared = {"Parameters": {"Name": {"Type": "String", "Default": "usual"}}}
+    file.write_text(samples.template(declared, Orders=orders))
+    assert trizone_cluster.deploy(file).tables == {"Orders": "usual"}

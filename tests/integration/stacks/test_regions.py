@@ -130,3 +130,25 @@ def test_a_stack_does_not_adopt_a_replica_that_somebody_else_has_made(stack):
     assert stack.deploy(Orders=global_table(OTHER)) == "UPDATE_ROLLBACK_COMPLETE"
     assert "that this stack did not create" in stack.reason
     assert [each["RegionName"] for each in stack.table()["Replicas"]] == [OTHER]
+
+
+def leave_unfinished(stack, **resources):
+    stack.api.update_stack(StackName=stack.name, TemplateBody=template(**resources), DisableRollback=True)
+    assert stack.status() == "UPDATE_FAILED"
+
+
+def test_a_rollback_keeps_the_replica_of_an_earlier_unfinished_update(stack, refuse):
+    stack.deploy(Orders=global_table())
+    refuse("UpdateTimeToLive")
+    leave_unfinished(stack, Orders=global_table(OTHER, **TTL))
+    refuse("UpdateTimeToLive")
+    assert stack.deploy(Orders=global_table(OTHER, **TTL)).startswith("UPDATE_ROLLBACK")
+    assert [each["RegionName"] for each in stack.table()["Replicas"]] == [OTHER]
+
+
+def test_the_plan_shows_a_replica_that_an_unfinished_update_has_not_yet_removed(stack, refuse):
+    stack.deploy(Orders=global_table(OTHER))
+    refuse("UpdateTable")
+    leave_unfinished(stack, Orders=global_table())
+    changes = stack.plan(template(Orders=global_table()))["Changes"]
+    assert [each["ResourceChange"]["LogicalResourceId"] for each in changes] == ["Orders"]
