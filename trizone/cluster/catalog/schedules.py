@@ -100,7 +100,7 @@ def _until_end(action: ScheduledAction, time: float) -> float:
 
 
 def _zone(name: str) -> tzinfo:
-    if name in ("", "UTC", "Etc/UTC"):
+    if not name or name.removeprefix("Etc/") == "UTC":
         return UTC
     from zoneinfo import ZoneInfo
 
