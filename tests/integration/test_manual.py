@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.doc_commands import blocks, documented, lines, page
 from tests.support.launching import isolated
+from tests.support.samples.stacks import table, template
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -65,6 +66,7 @@ def test_starting_a_cluster(command, tmp_path):
     (tmp_path / "seed").mkdir()
     (tmp_path / "seed" / "orders.csv").write_text("id\na\n")
     (tmp_path / "seed" / "orders.csv.options").write_text("--key id")
+    (tmp_path / "template.yaml").write_text(template(Orders=table()))
     stop = "trizone stop --port 8000" if "--ephemeral" in command else "trizone stop"  # it has no ./data
     assert "Trizone is ready" in run(tmp_path, command, stop)
 
