@@ -8,6 +8,7 @@ import ipaddress
 import os
 from collections.abc import Awaitable, Iterable, Sequence
 from functools import partial
+from importlib import import_module
 
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
@@ -60,6 +61,8 @@ WAIT_SHARE = 0.8
 FINISH_SECONDS = 4.0
 """The grace period for requests in flight at shutdown."""
 
+_DELIVERY = ("trizone.router.triggers.invoke", "trizone.router.triggers.runner")
+
 
 class ListenError(Exception):
     """An address that the router must not listen on; the text is one plain sentence."""
@@ -95,7 +98,7 @@ class Router:
         apis = list(map(ControlPlaneLimit().limited, apis))
         operations = operations_by_name(apis)
         if not lazy:
-            _ = (*operations.values(), *WORKERS.values())
+            _ = (*operations.values(), *WORKERS.values(), *map(import_module, _DELIVERY))
         self.requests = RequestMetrics(operations)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)

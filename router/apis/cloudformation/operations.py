@@ -1,26 +1,26 @@
-"""The API of CloudFormation. The engine is imported when the first request arrives."""
+"""The API of CloudFormation. The engine is imported with its first operation."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any, Final
 
+from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.access.permissions import AccessRequest, Arns
 from trizone.router.api import Api, OperationSpec
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.protocol import QueryProtocol
 from trizone.router.apis.cloudformation.shapes import INPUTS, SERVICE
-from trizone.router.context import RequestContext
-from trizone.router.plan import Plan, Work
+from trizone.router.plan import Work
 from trizone.router.shapes.validation import compile_service
 
 PREFIX: Final = "cloudformation:"
 
 
-def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
+def _spec(name: str) -> OperationSpec:
     from trizone.router.apis.cloudformation.handlers import handle
 
-    return Work(lambda: handle(context.operation.removeprefix(PREFIX), body, context))
+    return OperationSpec(lambda body, context: Work(lambda: handle(name, body, context)), _permissions)
 
 
 def _permissions(action: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
@@ -35,5 +35,5 @@ CLOUDFORMATION = Api(
     "cloudformation",
     QueryProtocol(),
     compile_service(SERVICE, PREFIX),
-    dict.fromkeys(INPUTS, OperationSpec(_plan, _permissions)),
+    LazyMapping(INPUTS, _spec),
 )
