@@ -28,7 +28,7 @@ from trizone.client.target import parse_endpoint
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 WRITES, PAUSE_S = 200, 0.03
 IDLE_MAPPINGS, IDLE_S = 100, 20
-BAD_MAPPINGS = 10
+BAD_MAPPINGS, TURNS = 10, 2
 HANDLER = """import socket
 def handler(event, context):
     socket.create_connection(("127.0.0.1", %d)).sendall(b"POST /local/ HTTP/1.1\\r\\ncontent-length: 0\\r\\n\\r\\n")
@@ -120,22 +120,25 @@ class Bench:
         print(f"idle: {await self._cores():.1%} of a core with {len(arns)} mappings, {without:.1%} without")
 
     async def isolation(self) -> None:
-        """Other mappings of the same stream hang and fail."""
-        arn = self._table("shared")
+        """Other mappings of the same stream hang and fail, in turns with their absence."""
+        arn, names = self._table("shared"), [f"{how}-{at}" for how in ("hangs", "fails") for at in range(BAD_MAPPINGS)]
         self._map(arn, "shared")
+        for _ in range(TURNS):
+            print("alone:", await self._delays("shared", "shared"))
+            uuids = [self._map(arn, name, StartingPosition="TRIM_HORIZON") for name in names]
+            await asyncio.sleep(IDLE_S / 2)  # until the pauses between retries have grown
+            print(f"beside {BAD_MAPPINGS} that hang and as many that fail:", await self._delays("shared", "shared"))
+            for uuid in uuids:
+                self._mappings.delete(uuid)
         print("alone:", await self._delays("shared", "shared"))
-        for number in range(BAD_MAPPINGS):
-            self._map(arn, f"hangs-{number}", StartingPosition="TRIM_HORIZON")
-            self._map(arn, f"fails-{number}", StartingPosition="TRIM_HORIZON")
-        await asyncio.sleep(IDLE_S / 2)  # until the pauses between retries have grown
-        print(f"beside {BAD_MAPPINGS} that hang and {BAD_MAPPINGS} that fail:", await self._delays("shared", "shared"))
 
     def _table(self, name: str) -> str:
         prepare(self._endpoint, name, StreamSpecification=STREAM)
         return str(call(self._endpoint, "DescribeTable", {"TableName": name})["Table"]["LatestStreamArn"])
 
-    def _map(self, arn: str, function: str, **members: Any) -> None:
-        self._mappings.create(EventSourceArn=arn, FunctionName=function, **({"StartingPosition": "LATEST"} | members))
+    def _map(self, arn: str, function: str, **members: Any) -> str:
+        members = {"EventSourceArn": arn, "FunctionName": function, "StartingPosition": "LATEST"} | members
+        return str(self._mappings.create(**members)["UUID"])
 
     async def _put(self, table: str, number: int) -> None:
         request = http_request(self._endpoint, "PutItem", {"TableName": table, "Item": item_of(number, os.urandom)})
