@@ -355,6 +355,7 @@ def _schema(table: Table) -> list[object]:
     """The parts of a table that a storage node needs to write an item. Changing them raises the schema version."""
     members: list[object] = [getattr(table, member) for member in _SCHEMA_MEMBERS]
     members += [table.region, table.origins, [replica.number for replica in readers_of(table)]]
+    members += [table.journal and table.journal.id]
     return members + [(index.table, index.keys, index.projection) for index in table.global_indexes]
 
 

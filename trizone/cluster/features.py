@@ -80,6 +80,12 @@ class Feature(IntEnum):
     STACKS = 18
     """Stacks and the internal table of their state, scheduled scaling, and the settings of single replicas."""
 
+    STRONG_REGIONS = 19
+    """Global tables with strong consistency: journals, the `Evaluate` request, and witnesses in the catalog."""
+
+    ENCRYPTION = 20
+    """A table's record holds data keys, under which its log entries, rows and archive objects are encrypted."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

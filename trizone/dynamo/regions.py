@@ -67,21 +67,21 @@ def replica_of(table: Table, region: str) -> RegionReplica | None:
 
 
 def readers_of(table: Table) -> tuple[RegionReplica, ...]:
-    """The other regions that are to get this region's changes."""
+    """The other regions that are to get this region's changes. With a journal, they get them from there."""
     own = replica_of(table, table.region)
-    if own is None or own.state not in PRESENT:
+    if own is None or own.state not in PRESENT or table.journal is not None:
         return ()
     return tuple(replica for replica in table.replicas if replica.state in PRESENT and replica.region != table.region)
 
 
 def is_global(table: Table | None) -> bool:
-    """Whether the table keeps what regions need: stamps with origins, and tombstones."""
-    return table is not None and bool(table.region)
+    """Whether the table keeps what last-writer-wins needs: stamps with origins, and tombstones."""
+    return table is not None and bool(table.region) and table.journal is None
 
 
 def made_global(table: Table, region: str, since: int) -> Table:
     """The table as the only replica of a global table. One that is global already stays as it is."""
-    if is_global(table):
+    if table.region:
         return table
     own = RegionReplica(region, OWN, since, "ACTIVE", region)
     return msgspec.structs.replace(table, region=region, origins=(region, region), replicas=(own,))
@@ -190,6 +190,7 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         insights={},
         deletion_protection=False,
         on_demand_switches=(),
+        ended_journal=None,
         replica_requests={},
         replica_answers={},
         answered_stamps={},

@@ -131,6 +131,22 @@ class RegionReplica(Base, frozen=True):
     by: str = ""
 
 
+class Journal(Base, frozen=True):
+    """The log through which a global table with strong consistency is written. `dynamo.journals` has the states.
+
+    `id` is random. `regions` begins with the founder and includes the `witness`, if there is one. `voters` has a random
+    id for each region's copy of the log, so that a region that has lost its copy never votes again.
+    """
+
+    id: int
+    regions: tuple[str, ...]
+    witness: str = ""
+    state: Literal["CREATING", "STARTING", "ACTIVE", "ENDING", "FORCED"] = "CREATING"
+    voters: tuple[int, ...] = ()
+    failure: str = ""
+    """In an ended journal: why it could not be created."""
+
+
 class ReplicaSettings(Base, frozen=True):
     """The members of a table that each region sets for itself. `since` is that of the region's membership."""
 
@@ -271,7 +287,7 @@ class Table(Base, frozen=True):
     """The kind of the job that is filling this new table. Clients see it as CREATING until the job clears this."""
     deleted_name: str = ""
     """Set in the nameless remains of a deleted table, which serve only its streams."""
-    internal: Literal["", "ledger", "triggers", "stacks"] = ""
+    internal: Literal["", "ledger", "triggers", "stacks", "journals"] = ""
     index_of: int = 0
     index_name: str = ""
     base_keys: KeySchema | None = None
@@ -281,6 +297,10 @@ class Table(Base, frozen=True):
     """Regions by the number that stands for them in item headers. Numbers are never used again."""
     replicas: tuple[RegionReplica, ...] = ()
     """Every region that is, or ever was, part of the global table, this one included."""
+    journal: Journal | None = None
+    """Set while the table has strong consistency across regions."""
+    ended_journal: Journal | None = None
+    """The last journal, until its witness has heard of its end, or while its `failure` is shown."""
     settings_changed: int = 0
     """When the settings shared by all regions last changed, in milliseconds since the epoch."""
     global_version: Literal["", "2017.11.29", "2019.11.21"] = ""
