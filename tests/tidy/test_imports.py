@@ -34,7 +34,8 @@ MAY_IMPORT = {
 
 # A package's folders, lowest first. Each may import only earlier ones, and the modules at the top of its package.
 LAYERS = {
-    "cluster": "wire system runtime catalog security objects archive net clients monitoring faults requests consumer",
+    "cluster": "wire system runtime catalog security objects net encryption archive clients monitoring faults "
+    "requests consumer",
     "router": "jobs partiql reads tables transactions streams scaling backups http shapes transfers items access "
     "triggers stacks apis admin faults",
     "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
@@ -52,6 +53,7 @@ ONLY_IN = {
     ),
     "grpc": ("trizone/cluster/net/grpc_transport.py", "trizone/cluster/net/grpc_security.py"),
     "cryptography": (
+        "trizone/cluster/encryption/envelope.py",
         "trizone/cluster/security/secrets.py",
         "trizone/cluster/security/tls.py",
         "trizone/local/certificates.py",

@@ -1,0 +1,1 @@
+"""Encryption at rest: the envelope around stored bytes, and the keys that it needs."""

@@ -1,0 +1,88 @@
+"""The envelope around a table's stored bytes: AES-256-GCM under a subkey of one of the table's data keys.
+
+    format u8 (0xE1) | key number u24 | salt, 8 bytes | nonce, 12 bytes | ciphertext | tag, 16 bytes
+
+The subkey is HKDF-Expand with SHA-256 of the data key, with a label and the first 12 bytes as its info. Nonces are
+random, since positions repeat in replaced log entries and in sibling partitions. NIST SP 800-38D allows 2^32 random
+nonces per key, so each cipher draws a salt of its own, and a new one after `USES_MAX` envelopes.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from trizone.cluster.runtime.random_source import RandomSource
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+KEY_BYTES: Final = 32
+OVERHEAD_BYTES: Final = 40
+USES_MAX: Final = 1 << 30
+SUBKEYS_MAX: Final = 1024
+"""Cached subkeys of one cipher. Rows carry one salt for each process that ever wrote some of them."""
+
+_FORMAT: Final = b"\xe1"
+_LABEL: Final = b"trizone envelope"
+_SALT_BYTES: Final = 8
+_NONCE_BYTES: Final = 12
+_HEAD_END: Final = 12
+_NONCE_END: Final = 24
+
+
+class EnvelopeError(Exception):
+    """An envelope is damaged, belongs to another place, or is of another table's keys. The text holds no data."""
+
+
+def is_sealed(data: bytes) -> bool:
+    """Whether `data` has an envelope's form. This decides only between formats whose plain form never begins so."""
+    return len(data) >= OVERHEAD_BYTES and data[:1] == _FORMAT
+
+
+class TableCipher:
+    """Seals with the highest-numbered of a table's data keys, and opens with any of them. Any thread may use it."""
+
+    def __init__(self, keys: Mapping[int, bytes], random: RandomSource) -> None:
+        if not keys or any(len(key) != KEY_BYTES for key in keys.values()):
+            raise ValueError(f"a cipher needs at least one data key, each of {KEY_BYTES} bytes")
+        from cryptography.exceptions import InvalidTag
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+        self._algorithm, self._invalid = AESGCM, (InvalidTag, ValueError)
+        self._keys = {_FORMAT + number.to_bytes(3, "little"): key for number, key in sorted(keys.items())}
+        self._random_bytes = random.bytes
+        self._subkeys: dict[bytes, AESGCM] = {}
+        self._draw_salt()
+
+    def seal(self, plain: bytes, associated: bytes) -> bytes:
+        """Encrypt `plain`. Opening needs the same `associated` data, which is not stored."""
+        if self._uses_left <= 0:
+            self._draw_salt()
+        self._uses_left -= 1
+        head, subkey = self._sealing
+        nonce = self._random_bytes(_NONCE_BYTES)
+        return head + nonce + subkey.encrypt(nonce, plain, associated)
+
+    def open(self, sealed: bytes, associated: bytes) -> bytes:
+        """Decrypt an envelope. Raises EnvelopeError."""
+        subkey = self._subkeys.get(sealed[:_HEAD_END]) or self._derive(sealed[:_HEAD_END])
+        try:
+            return subkey.decrypt(sealed[_HEAD_END:_NONCE_END], sealed[_NONCE_END:], associated)
+        except self._invalid:
+            raise EnvelopeError("encrypted data is damaged, or was encrypted with another key") from None
+
+    def _draw_salt(self) -> None:
+        head = next(reversed(self._keys)) + self._random_bytes(_SALT_BYTES)
+        self._sealing = head, self._derive(head)
+        self._uses_left = USES_MAX
+
+    def _derive(self, head: bytes) -> AESGCM:
+        key = self._keys.get(head[:-_SALT_BYTES])
+        if key is None:
+            raise EnvelopeError("encrypted data is damaged, or names a data key that its table does not have")
+        if len(self._subkeys) >= SUBKEYS_MAX:
+            self._subkeys.clear()
+        subkey = self._subkeys[head] = self._algorithm(hmac.digest(key, _LABEL + head + b"\x01", "sha256"))
+        return subkey
