@@ -19,7 +19,7 @@ import msgspec
 
 from trizone.cluster.faults import messages
 from trizone.cluster.faults.messages import FaultState, NodeLocation, StoppedNodes
-from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
+from trizone.cluster.faults.model import KINDS, LINK_KINDS, REQUEST_KINDS, Fault, FaultError, FaultStatus
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Handlers, Stream
 from trizone.cluster.runtime.clock import Clock
@@ -150,7 +150,7 @@ class FaultController:
 
     async def _await_agents(self, fault: Fault) -> None:
         """Give processes that have just started the time to connect."""
-        names = {ROUTER, REPLICATOR} if fault.kind == "cut-region" else {ROUTER}
+        names = {ROUTER, REPLICATOR} if fault.kind in LINK_KINDS else {ROUTER}
         if fault.kind not in REQUEST_KINDS:
             names |= {node.name for node in self._nodes.values()} - self._stopped.killed - self._stopped.frozen
         await self._until(lambda: names <= {each.name for each in self._sessions}, CONNECT_SECONDS)

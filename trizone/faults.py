@@ -108,6 +108,10 @@ class Faults:
         """Fail writes and cancel transactions with TransactionConflict."""
         return self.add("conflict", **scope)
 
+    def write_conflict(self, **scope: Unpack[RequestScope]) -> FaultHandle:
+        """Fail writes with ReplicatedWriteConflictException, as if another region were writing the item."""
+        return self.add("write-conflict", **scope)
+
     def internal_error(self, **scope: Unpack[RequestScope]) -> FaultHandle:
         """Answer with InternalServerError. The request has no effect."""
         return self.add("internal-error", **scope)
@@ -188,6 +192,10 @@ class Faults:
     def cut_region(self, *, seconds: float | None = None) -> FaultHandle:
         """Stop replication to and from the region, so that two regions can write the same item."""
         return self.add("cut-region", seconds=seconds)
+
+    def region_latency(self, delay: float, *, seconds: float | None = None) -> FaultHandle:
+        """Make a round trip to another region take `delay` seconds, or that region's own delay if it is longer."""
+        return self.add("region-latency", delay=delay, seconds=seconds)
 
     def _request(self, method: str, id_: int | None) -> builtins.list[FaultStatus]:
         with _as_fault_error():

@@ -15,7 +15,14 @@ from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import CountHit, FaultState
 from trizone.cluster.faults.model import Fault, FaultError
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, internal, limit_exceeded, transaction_conflict, unavailable
+from trizone.dynamo.errors import (
+    ApiError,
+    internal,
+    limit_exceeded,
+    replicated_write_conflict,
+    transaction_conflict,
+    unavailable,
+)
 from trizone.dynamo.throttling import CAUSES, Throttle, ThrottledError, control_plane_throttled, parse_reason
 from trizone.router.api import Operation
 from trizone.router.context import RequestContext
@@ -28,7 +35,7 @@ from trizone.router.streams.identifiers import expired_iterator
 from trizone.router.transactions.requests import canceled, reason_of, throttle_failure
 
 COUNT_SECONDS: Final = 10.0
-_FAILURES: Final = ("throttle", "unprocessed", "conflict", "internal-error", "expired-iterator")
+_FAILURES: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
 
 
 class FaultyRequest:
@@ -107,7 +114,7 @@ class FaultyRequest:
         if fault.kind == "internal-error" or not is_on_items(self._operation):
             raise _request_error(fault, operation)
         errors = {at: _member_error(fault, members[at], context) for at in affected(fault, self._operation, members)}
-        if not self._is_counted:
+        if not self._is_counted and fault.kind != "write-conflict":
             self._is_counted = True
             for at, error in errors.items():
                 self._events.count(members[at].table, error)
@@ -137,6 +144,8 @@ def _request_error(fault: Fault, operation: str) -> ApiError:
 def _member_error(fault: Fault, member: RequestMember, context: RequestContext) -> ApiError:
     if fault.kind == "conflict":
         return transaction_conflict()
+    if fault.kind == "write-conflict":
+        return replicated_write_conflict()
     table = context.catalog.table(member.table)
     on_demand = table.billing == "PAY_PER_REQUEST"
     reason = fault.reason or ("KeyRangeThroughput" if on_demand else "ProvisionedThroughput")

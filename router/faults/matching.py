@@ -16,6 +16,7 @@ from trizone.router.items.members import RequestMember
 FITS: Final[Mapping[str, Callable[[Operation], bool]]] = {
     "unprocessed": lambda each: each.spec.group == "batch",
     "conflict": lambda each: is_on_items(each) and (each.may_write or each.spec.group == "transaction"),
+    "write-conflict": lambda each: is_on_items(each) and each.may_write and each.spec.group != "transaction",
     "expired-iterator": lambda each: each.name == "GetRecords",
 }
 """The kinds that fit only some operations."""
@@ -58,6 +59,8 @@ def _matches(fault: Fault, operation: Operation, member: RequestMember) -> bool:
     match fault.kind:
         case "conflict":
             return member.writes or operation.spec.group == "transaction"
+        case "write-conflict":
+            return member.writes
         case "lost-reply":
             return member.writes or fault.operation is not None
         case "throttle":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.faults.model import TRIGGER_KINDS, Fault, FaultError, check_known
+from trizone.cluster.faults.model import LINK_KINDS, TRIGGER_KINDS, Fault, FaultError, check_known
 from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
@@ -13,6 +13,11 @@ from trizone.dynamo.throttling import CAUSES, parse_reason
 from trizone.dynamo.values import canonical_value
 from trizone.router.api import Operation
 from trizone.router.faults.matching import FITS, is_on_items
+
+_FEATURES = {
+    **dict.fromkeys(TRIGGER_KINDS, Feature.TRIGGERS),
+    **dict.fromkeys(("region-latency", "write-conflict"), Feature.STRONG_REGIONS),
+}
 
 
 def check_fault(
@@ -23,9 +28,9 @@ def check_fault(
         check_known("node", fault.node, {node.name for node in topology.nodes.values()})
     if fault.zone is not None:
         check_known("zone", fault.zone, {node.zone for node in topology.nodes.values()})
-    if fault.kind == "cut-region" and not regions:
-        raise FaultError("The fault cut-region needs a cluster of several regions.")
-    if fault.kind in TRIGGER_KINDS and not topology.enabled(Feature.TRIGGERS):
+    if fault.kind in LINK_KINDS and not regions:
+        raise FaultError(f"The fault {fault.kind} needs a cluster of several regions.")
+    if fault.kind in _FEATURES and not topology.enabled(_FEATURES[fault.kind]):
         raise FaultError(f"The fault {fault.kind} is available once all processes of the cluster have been upgraded.")
     if fault.operation is not None:
         _check_operation(fault, fault.operation, operations)

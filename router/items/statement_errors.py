@@ -17,6 +17,7 @@ _CODES = {
     "ResourceNotFoundException": "ResourceNotFound",
     "ThrottlingException": "ThrottlingError",
     "TransactionConflictException": "TransactionConflict",
+    "ReplicatedWriteConflictException": "TransactionConflict",  # the model has no code of its own for it
     "AccessDeniedException": "AccessDenied",
     "ValidationException": "ValidationError",
 }

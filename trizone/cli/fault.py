@@ -36,7 +36,7 @@ _OPTIONS: dict[str, dict[str, Any]] = {
     "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
     "reason": {"help": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded"},
     "items": {"metavar": "N", "type": int, "help": "how many members of each batch (default: half)"},
-    "delay": {"metavar": "SECONDS", "type": float, "help": "how long each reply or batch is held"},
+    "delay": {"metavar": "SECONDS", "type": float, "help": "how long a reply or batch is held, or a round trip takes"},
     "lag": {"metavar": "SECONDS", "type": float, "help": "how long each write stays hidden"},
     "node": {"metavar": "NAME", "help": "the storage node, such as us-east-1a-1"},
     "zone": {"metavar": "NAME", "help": "the zone, such as us-east-1a"},

@@ -132,6 +132,15 @@ def transaction_conflict() -> ApiError:
     return ApiError("TransactionConflictException", "Transaction is ongoing for the item")
 
 
+def replicated_write_conflict() -> ApiError:
+    """`ReplicatedWriteConflictException`: another region is writing the item. The text is the service model's."""
+    return ApiError(
+        "ReplicatedWriteConflictException",
+        "The request was rejected because one or more items in the request are being modified by a request in another "
+        "Region.",
+    )
+
+
 def transaction_canceled(reasons: Sequence[Mapping[str, Any]]) -> ApiError:
     """`TransactionCanceledException`, with a member of `CancellationReasons` for each action."""
     codes = ", ".join(str(reason["Code"]) for reason in reasons)

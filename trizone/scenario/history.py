@@ -18,7 +18,13 @@ Outcome: TypeAlias = Literal["done", "refused", "retryable", "unknown"]
 """`refused` is a final answer, such as a failed condition. After `unknown`, a write may have been applied."""
 
 NO_REPLY = "no reply"
-_RETRYABLE = ("Throttling", "ProvisionedThroughputExceeded", "RequestLimitExceeded", "TransactionConflict")
+_RETRYABLE = (
+    "Throttling",
+    "ProvisionedThroughputExceeded",
+    "RequestLimitExceeded",
+    "TransactionConflict",
+    "ReplicatedWriteConflict",
+)
 _UNKNOWN = (NO_REPLY, "InternalServerError", "ServiceUnavailable", "TransactionInProgress")
 _WRITES = frozenset({"PutItem", "UpdateItem", "DeleteItem", "TransactWriteItems"})
 _READS = frozenset({"GetItem", "Query", "Scan", "TransactGetItems", "GetRecords"})

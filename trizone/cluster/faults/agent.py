@@ -54,6 +54,7 @@ class FaultAgent:
     async def stop(self) -> None:
         """Stop following."""
         await self._tasks.stop()
+        await self._gated.stop()
 
     async def command(
         self, action: AddFault | ListFaults | ClearFaults | CountHit, seconds: float

@@ -75,6 +75,7 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "throttle": FaultKind("throttle requests", (*_REQUESTS, "reason", "index")),
     "unprocessed": FaultKind("leave part of a batch unprocessed", (*_REQUESTS, "items")),
     "conflict": FaultKind("answer as if a transaction had locked the item", _REQUESTS),
+    "write-conflict": FaultKind("answer as if another region were writing the item", _REQUESTS),
     "internal-error": FaultKind("answer with InternalServerError", _REQUESTS),
     "lost-reply": FaultKind("apply a write, then close the connection without a reply", _REQUESTS),
     "slow": FaultKind("delay replies", _REQUESTS, ("delay",)),
@@ -91,12 +92,16 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "disk-full": FaultKind("treat the disk of one storage node, or of all, as full", ("node", *_TIMED)),
     "lose-region": FaultKind("make the region unreachable for clients and other regions", _TIMED),
     "cut-region": FaultKind("stop replication to and from the region, which keeps serving clients", _TIMED),
+    "region-latency": FaultKind("set the round-trip time to the other regions", _TIMED, ("delay",)),
 }
 REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" in kind.optional)
 """Those that count their hits."""
 TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
 """Their hits are batches."""
 REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
+"""Those that cut a region off."""
+LINK_KINDS: Final = frozenset({"cut-region", "region-latency"})
+"""Those that only replicators enforce."""
 
 
 def fault_from(fields: object) -> Fault:

@@ -1,4 +1,4 @@
-"""A transport that enforces network faults: cut-off zones and regions, and frozen nodes.
+"""A transport that enforces network faults: cut-off zones, frozen nodes, and those of `region_links`.
 
 The caller's end enforces both directions, because only it knows both parties. As with TCP over a dead link, a stream
 stays open and holds its messages until the link is back or its owner gives up.
@@ -8,14 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from functools import partial
 from typing import Final
 from weakref import WeakSet
 
 from trizone.cluster.faults.messages import FaultState, NodeLocation
-from trizone.cluster.faults.model import REGION_KINDS
-from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, Transport, UnaryHandler
-from trizone.cluster.security.access import REGIONS, REPLICATOR, may_call
+from trizone.cluster.faults.region_links import RegionLinks, is_between_regions
+from trizone.cluster.net.transport import CutOffError, Handlers, Server, Stream, Transport
 
 CONNECT_SECONDS: Final = 2.0
 _ELSEWHERE: Final = NodeLocation()
@@ -80,21 +78,23 @@ class GatedTransport:
         self._location = location
         self._state = FaultState()
         self._links: WeakSet[_GatedLink] = WeakSet()
+        self._regions = RegionLinks(transport)
 
     def apply(self, state: FaultState) -> None:
         """Enforce these faults, also on open streams and calls in flight."""
         self._state = state
+        self._regions.apply(state)
         for link in self._links:
             self._update(link)
 
     async def serve(self, address: str, handlers: Handlers) -> Server:
-        """As `Transport.serve`. Other regions do not know this one's faults, so their calls are refused here."""
-        unary = {method: partial(self._answer, method, handler) for method, handler in handlers.unary.items()}
-        return await self._transport.serve(address, Handlers(unary, handlers.streams))
+        """As `Transport.serve`."""
+        return await self._transport.serve(address, self._regions.guarded(handlers))
 
     async def call(self, address: str, method: str, message: bytes, timeout: float) -> bytes:  # noqa: ASYNC109
         """As `Transport.call`."""
-        self._check_region(method)
+        if is_between_regions(method):
+            return await self._regions.call(address, method, message, timeout)
         link = self._link(address)
         await _unblocked(link, lambda: link.outgoing_blocked, timeout)
         answer = await self._transport.call(address, method, message, timeout)
@@ -103,21 +103,20 @@ class GatedTransport:
 
     async def open_stream(self, address: str, method: str) -> Stream:
         """As `Transport.open_stream`. The handshake needs both directions."""
+        if is_between_regions(method):
+            return await self._regions.open_stream(address, method)
         link = self._link(address)
         await _unblocked(link, lambda: link.outgoing_blocked or link.incoming_blocked, CONNECT_SECONDS)
         return _GatedStream(await self._transport.open_stream(address, method), link)
 
     async def close(self) -> None:
         """As `Transport.close`."""
+        await self.stop()
         await self._transport.close()
 
-    async def _answer(self, method: str, handler: UnaryHandler, message: bytes) -> bytes:
-        self._check_region(method)
-        return await handler(message)
-
-    def _check_region(self, method: str) -> None:
-        if method.startswith(REGIONS) and may_call(REPLICATOR, method) and self._state.of_kind(*REGION_KINDS):
-            raise CutOffError("a fault has cut off the region")
+    async def stop(self) -> None:
+        """End the background work of the faults, and leave the wrapped transport open."""
+        await self._regions.close()
 
     def _link(self, address: str) -> _GatedLink:
         link = _GatedLink(address)

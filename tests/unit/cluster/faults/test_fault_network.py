@@ -1,12 +1,15 @@
 """A cut holds the messages of one direction or both, and delivers them in order when it ends."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.faults.messages import FaultState, NodeLocation
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.faults.network import GatedTransport, is_blocked
+from trizone.cluster.faults.region_links import IN_FLIGHT_BYTES_MAX
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
 from trizone.cluster.net.transport import Handlers, TransportError
 
@@ -63,3 +66,70 @@ async def test_either_region_enforces_its_cut_and_operators_still_get_answers(cu
     with pytest.raises(TransportError):
         await caller.call(ADDRESS, "Regions/Apply", b"x", 10)
     assert await caller.call(ADDRESS, "Regions/Status", b"x", 10) == b"x"
+
+
+async def echo_all(stream):
+    while (message := await stream.receive()) is not None:
+        await stream.send(message)
+
+
+async def two_regions():
+    async def echo(message):
+        return message
+
+    network = MemoryNetwork()
+    ends = [GatedTransport(MemoryTransport(network), NodeLocation()) for _ in range(2)]
+    await ends[1].serve(ADDRESS, Handlers({"Regions/Apply": echo}, {"Regions/Journal": echo_all}))
+    return ends, await ends[0].open_stream(ADDRESS, "Regions/Journal")
+
+
+@pytest.mark.parametrize("cut_end", [0, 1])
+async def test_a_cut_ends_the_streams_between_regions_and_admits_no_new_ones(cut_end):
+    async def answer():
+        with suppress(TransportError):
+            stream = await ends[0].open_stream(ADDRESS, "Regions/Journal")
+            await stream.send(b"x")
+            return await stream.receive()
+
+    ends, stream = await two_regions()
+    await run_ready_tasks()
+    ends[cut_end].apply(under("cut-region"))
+    assert await stream.receive() is None
+    assert await answer() is None
+    ends[cut_end].apply(FaultState())
+    assert await answer() == b"x"
+
+
+@pytest.mark.parametrize("delays", [(0.04, 0.04), (0.04, 0), (0, 0.04), (0.01, 0.04), (0.04, 0.01)])
+def test_a_round_trip_takes_the_longer_latency_and_messages_travel_together(delays):
+    async def run():
+        (ends, stream), now = await two_regions(), asyncio.get_running_loop().time
+        for end, delay in zip(ends, delays, strict=True):
+            end.apply(under("region-latency", delay=delay) if delay else FaultState())
+            await asyncio.sleep(1)
+        began, sent = now(), [b"%d" % number for number in range(50)]
+        await ends[0].call(ADDRESS, "Regions/Apply", b"x", 10)
+        assert now() - began == pytest.approx(0.04)
+        for message in sent:
+            await stream.send(message)
+        assert [await stream.receive() for _ in sent] == sent
+        assert now() - began == pytest.approx(0.08)
+        for end in ends:
+            await end.close()
+
+    run_virtual(run())
+
+
+def test_a_slow_link_holds_a_bounded_amount_and_keeps_its_order_when_the_fault_ends():
+    async def run():
+        ends, stream = await two_regions()
+        ends[0].apply(under("region-latency", delay=5))
+        taken = sum(stream.send_at_once(bytes([number]) * 2**20) for number in range(100))
+        assert taken == IN_FLIGHT_BYTES_MAX // 2**20
+        ends[0].apply(FaultState())
+        await stream.send(b"\xff")
+        assert [(await stream.receive())[0] for _ in range(taken + 1)] == [*range(taken), 255]
+        for end in ends:
+            await end.close()
+
+    run_virtual(run())
