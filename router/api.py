@@ -11,9 +11,9 @@ from typing import Any, AnyStr, Final, Literal, Protocol, TypeAlias
 import msgspec
 
 from trizone.cluster.runtime.imports import LazyMapping
+from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.errors import ApiError
 from trizone.router.access.permissions import AccessRequest, Arns, Permissions
-from trizone.router.access.sigv4 import SERVICE
 from trizone.router.context import RequestContext
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.http.request_weight import Weight

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from trizone.router.access.sigv4 import access_key
+from trizone.cluster.security.sigv4 import access_key
 from trizone.router.http.landing_page import is_browser
 from trizone.router.http.messages import HEALTH_HEADER, TEXT, Handle, HttpRequest, HttpResponse, Respond
 

@@ -20,13 +20,13 @@ from trizone.cluster.monitoring import request_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
 from trizone.dynamo.table import Table
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
-from trizone.router.access.sigv4 import Request, access_key
 from trizone.router.admin.request_records import shortened, tables_of
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Api, ApiProtocol, Operation, Planner, operations_by_name, operations_by_target

@@ -231,6 +231,8 @@ def index_table(base: Table, index: Index) -> Table:
         index_of=base.id,
         index_name=index.name,
         base_keys=base.keys,
+        encryption=base.encryption,
+        key_refusal=base.key_refusal,
     )
 
 
@@ -311,6 +313,8 @@ def with_changed_table(
         created=table.created,
         table_id=table.table_id,
         archived=table.archived,
+        encryption=table.encryption,
+        key_refusal=table.key_refusal,
         schema_version=schema_version,
         status="UPDATING" if added else "ACTIVE",
         global_indexes=_merged(table, wanted, new),
@@ -355,7 +359,7 @@ def _schema(table: Table) -> list[object]:
     """The parts of a table that a storage node needs to write an item. Changing them raises the schema version."""
     members: list[object] = [getattr(table, member) for member in _SCHEMA_MEMBERS]
     members += [table.region, table.origins, [replica.number for replica in readers_of(table)]]
-    members += [table.journal and table.journal.id]
+    members += [table.journal and table.journal.id, table.encryption]
     return members + [(index.table, index.keys, index.projection) for index in table.global_indexes]
 
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
+from trizone.cluster.security.sigv4 import SERVICE, Request, Verifier
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 from trizone.router.access.authorization import ConditionContext, UnknownTable, check_access, is_sure
 from trizone.router.access.credentials import Account, Credentials
-from trizone.router.access.sigv4 import SERVICE, Request, Verifier
 from trizone.router.api import Operation
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ import msgspec
 
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.security.access import ROUTER, may_call
+from trizone.cluster.security.sigv4 import Request
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.access.guard import Guard
-from trizone.router.access.sigv4 import Request
 from trizone.router.admin.commands import (
     PATH,
     AdminCommand,

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from trizone.cluster.net.http_client import HttpAnswer, HttpClient
+from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.settings import RouterSettings
-from trizone.router.access.signing import SigningKey, signed_headers
 
 
 class ServiceEndpoint(NamedTuple):

@@ -11,7 +11,7 @@ from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from trizone.router.access.sigv4 import Request
+from trizone.cluster.security.sigv4 import Request
 
 ACCESS_KEY, SECRET = "TRIZEXAMPLEEXAMPLE01", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
 NOW = 1_796_040_000.0

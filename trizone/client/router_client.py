@@ -22,11 +22,11 @@ from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
 from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.hot_keys import HotKeys
+from trizone.cluster.security import signing
+from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
 from trizone.local.terminal import printable
-from trizone.router.access import signing
-from trizone.router.access.sigv4 import SERVICE
 from trizone.router.admin.commands import PATH as COMMANDS_PATH
 from trizone.router.admin.commands import AdminCommand
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag

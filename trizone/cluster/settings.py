@@ -89,6 +89,19 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     s3_ambient_credentials: bool = False
     """Take the credentials for `s3_endpoint` from the AWS_ environment variables, or else from the container's or
     instance's metadata service. Profiles and `~/.aws` are not read, and `AWS_EC2_METADATA_DISABLED` is obeyed."""
+    encryption_key_file: str = ""
+    """The file with the keys that encrypt all tables, outside all data directories. The data is lost without it.
+    `trizone up --encrypt` sets it."""
+    kms_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
+    """The server with the AWS KMS API whose keys encrypt all tables, in place of `encryption_key_file`."""
+    kms_default_key: Text = "alias/aws/dynamodb"
+    """The key at `kms_endpoint` for tables that name none. On AWS itself, name a key of your own."""
+    kms_access_key_id: Annotated[str, Meta(pattern=WORD)] = ""
+    """The access key for `kms_endpoint`. Empty: a made-up one, which emulators accept."""
+    kms_secret_access_key: str = ""
+    """That key's secret."""
+    key_check_interval: Annotated[float, Meta(ge=0.05, le=86_400)] = 5.0
+    """Time between checks that the tables' keys are still enabled. DynamoDB's is 300."""
 
 
 class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -284,6 +297,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     does not wait and may be stale, as on DynamoDB."""
     incremental_export_seconds_min: Annotated[float, Meta(ge=0)] = 900.0
     """The shortest period of an incremental export. The default is DynamoDB's."""
+    inaccessible_status_delay: Annotated[float, Meta(ge=0)] = 0.0
+    """How long a table with a disabled key still shows ACTIVE. DynamoDB takes 13 to 43 minutes."""
     export_needs_recovery: bool = False
     """Refuse to export a table without point-in-time recovery, as DynamoDB does."""
     auth: Literal["off", "warn", "enforce"] = "off"
@@ -410,7 +425,7 @@ def _has_host_and_port(url: str) -> bool:
 def _check_services(settings: Settings) -> None:
     if "\0" in unquote(settings.archive) or any(each < " " for each in settings.archive):
         raise SettingsError(f"archive has a control character: {settings.archive!r}.")
-    for name in ("s3_endpoint", "lambda_endpoint", "kinesis_endpoint"):
+    for name in ("s3_endpoint", "lambda_endpoint", "kinesis_endpoint", "kms_endpoint"):
         if (url := getattr(settings, name, "")) and not _has_host_and_port(url):
             raise SettingsError(f"{name} has a wrong host or port: {url}.")
     others = [each.partition("=")[2] for each in getattr(settings, "region_archives", ())]
@@ -418,9 +433,11 @@ def _check_services(settings: Settings) -> None:
         raise SettingsError("region_archives has a control character.")
     if any(url.startswith("s3:") for url in (settings.archive, *others)) and not settings.s3_endpoint:
         raise SettingsError("An s3:// archive needs s3_endpoint, such as https://s3.us-east-1.amazonaws.com.")
-    for key, secret in ((f"{each}_access_key_id", f"{each}_secret_access_key") for each in ("s3", "trigger")):
+    for key, secret in ((f"{each}_access_key_id", f"{each}_secret_access_key") for each in ("s3", "trigger", "kms")):
         if bool(getattr(settings, key, "")) != bool(getattr(settings, secret, "")):
             raise SettingsError(f"{key} and {secret} go together, and one of them is missing.")
+    if settings.encryption_key_file and settings.kms_endpoint:
+        raise SettingsError("Set either encryption_key_file or kms_endpoint.")
     if settings.s3_access_key_id and settings.s3_ambient_credentials:
         raise SettingsError("Set either s3_access_key_id or s3_ambient_credentials.")
 

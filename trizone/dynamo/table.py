@@ -232,6 +232,31 @@ class ScalableTarget(Base, frozen=True):
     actions: tuple[ScheduledAction, ...] = ()
 
 
+class DataKey(Base, frozen=True):
+    """A key that encrypts a table's data, as the key service wrapped it. Numbers start at 1 and are never reused."""
+
+    number: int
+    wrapped: bytes
+
+
+class TableKeys(Base, frozen=True):
+    """The data keys of a table and its indexes in one region. The last one encrypts."""
+
+    id: str
+    """Random. Names this set of data keys in key rings, also after a new wrapping."""
+    master: str
+    """The ARN of the key that wraps them."""
+    context: dict[str, str]
+    data_keys: tuple[DataKey, ...]
+
+
+class KeyRefusal(Base, frozen=True):
+    """The key service refuses a table's key. Clients get `message`."""
+
+    since: float  # seconds since the epoch
+    message: str
+
+
 class Table(Base, frozen=True):
     """A table as the catalog keeps it.
 
@@ -272,6 +297,9 @@ class Table(Base, frozen=True):
     table_class_changed: float = 0.0
     table_class_changed_before: float = 0.0  # the change before the last; 0: none
     sse_key: str = ""  # KMS key ARN; empty: the default encryption
+    encryption: TableKeys | None = None
+    """Set if the table is encrypted. Only auto-admin changes this and `key_refusal`, and neither leaves the region."""
+    key_refusal: KeyRefusal | None = None
     tags: dict[str, str] = {}
     resource_policy: str = ""
     policy_revision: int = 0  # of the latest policy, even a deleted one; 0: derived from the policy's text

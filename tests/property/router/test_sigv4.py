@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
+from trizone.cluster.security.sigv4 import Request, Verifier
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.sigv4 import Request, Verifier
 
 
 class Owner:

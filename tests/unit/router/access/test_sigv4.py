@@ -9,8 +9,8 @@ from hashlib import sha256
 import pytest
 
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
+from trizone.cluster.security.sigv4 import MISMATCH, Request, Verifier, access_key, unrecognized
 from trizone.dynamo.errors import ApiError
-from trizone.router.access.sigv4 import MISMATCH, Request, Verifier, access_key, unrecognized
 
 MINUTES = 60
 

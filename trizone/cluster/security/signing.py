@@ -7,7 +7,7 @@ import hmac
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from trizone.router.access import sigv4
+from trizone.cluster.security import sigv4
 
 
 class SigningKey(NamedTuple):
