@@ -15,11 +15,12 @@ from trizone.router.failures import failure as failure
 from trizone.router.plan import StalePlanError
 
 _RETURN_OPTIONS = frozenset({"ReturnValues", "ReturnConsumedCapacity", "ReturnItemCollectionMetrics"})
+_CONFLICTS = ("TransactionConflictException", "ReplicatedWriteConflictException")
 
 
 def retryable(error: ApiError) -> bool:
     """Whether a batch's member that met this error may come back as unprocessed, for the client to try again."""
-    if error.type == "TransactionConflictException" or isinstance(error, ThrottledError):
+    if error.type in _CONFLICTS or isinstance(error, ThrottledError):
         return True
     return error.status >= 500 and not isinstance(error, StalePlanError)
 

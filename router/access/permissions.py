@@ -33,6 +33,7 @@ RETURN_VALUES = "dynamodb:returnvalues"
 RETURN_CONSUMED_CAPACITY = "dynamodb:returnconsumedcapacity"
 ENCLOSING_OPERATION = "dynamodb:enclosingoperation"
 FULL_TABLE_SCAN = "dynamodb:fulltablescan"
+WITNESS_ACTIONS = {"Create": "dynamodb:CreateGlobalTableWitness", "Delete": "dynamodb:DeleteGlobalTableWitness"}
 KINESIS_ACTIONS = ("kinesis:DescribeStream", "kinesis:PutRecords")
 
 
@@ -207,6 +208,16 @@ def on_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acces
     name = body.get("TableName") or body.get("ResourceArn") or body.get("TableArn") or body.get("GlobalTableName")
     resource, table = (arns.table(name), table_name(name)) if isinstance(name, str) else ("*", "")
     yield AccessRequest(f"dynamodb:{operation}", resource, table)
+
+
+def on_table_update(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
+    """The table, and a witness under the ARN that the table would have in the witness's region."""
+    yield from on_table(operation, body, arns)
+    for update in body.get("GlobalTableWitnessUpdates") or ():
+        for member, action in WITNESS_ACTIONS.items():
+            if witness := update.get(member):
+                there = Arns(witness["RegionName"], arns.account_id)
+                yield AccessRequest(action, there.table(body["TableName"]))
 
 
 def on_kinesis_destination(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:

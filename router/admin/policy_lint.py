@@ -13,7 +13,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.policy import Statement, policy_of
 from trizone.dynamo.wildcards import glob, variables
-from trizone.router.access.permissions import KINESIS_ACTIONS
+from trizone.router.access.permissions import KINESIS_ACTIONS, WITNESS_ACTIONS
 from trizone.router.apis.registry import APIS
 
 WARNINGS_MAX = 10
@@ -27,7 +27,7 @@ CONDITION_KEYS = {
         "lambda:FunctionArn",
     )
 }
-_OTHER_ACTIONS = ("s3:GetObject", "s3:PutObject", *KINESIS_ACTIONS)
+_OTHER_ACTIONS = ("s3:GetObject", "s3:PutObject", *KINESIS_ACTIONS, *WITNESS_ACTIONS.values())
 
 
 def policy_warnings(

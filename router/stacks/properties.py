@@ -86,7 +86,7 @@ GLOBAL_TABLE_PROPERTIES: Final = {
     "StreamSpecification": {"StreamViewType!": str},
     "SSESpecification": {"SSEEnabled!": bool, "SSEType": str},
     "MultiRegionConsistency": str,
-    "GlobalTableWitnesses": Unsupported("Global tables are eventually consistent."),
+    "GlobalTableWitnesses": [{"Region!": str}],
     "GlobalTableSourceArn": _NO_ACCOUNTS,
     "Replicas!": [
         {

@@ -1,7 +1,8 @@
 """One canonical definition for Table and GlobalTable, and AWS's rules for changing it. Pure.
 
 It has a Table's properties, with indexes, attributes and tags by name. A GlobalTable becomes the Table of the stack's
-region, with `Replicas` for the other regions and `Scaling` by "direction/index/region". All raise PropertyError.
+region, with `Replicas` for the other regions and `Scaling` by "direction/index/region". Only a strongly
+consistent one has a `MODE`, and perhaps the regions of `WITNESSES`. All raise PropertyError.
 
 Sources: CloudFormation's user guide and resource schemas; texts as public reports quote them (aws-cdk#14920).
 """
@@ -16,6 +17,8 @@ from trizone.router.stacks.properties import GLOBAL_TABLE_PROPERTIES, TABLE_PROP
 from trizone.templates.kinds import GLOBAL_TABLE
 
 INDEXES: Final = "GlobalSecondaryIndexes"
+MODE: Final = "MultiRegionConsistency"
+WITNESSES: Final = "GlobalTableWitnesses"
 ONE_INDEX: Final = "Cannot perform more than one GSI creation or deletion in a single update"
 INDEX_IS_FIXED: Final = (
     "Cannot update GSI's properties other than Provisioned Throughput and Contributor Insights Specification. "
@@ -35,13 +38,28 @@ def define_global_table(properties: object, stack_tags: Mapping[str, str], regio
     replicas = by_name(table.pop("Replicas"), "Region", "Replicas")
     if region not in replicas:
         raise PropertyError(f"The Replicas section must contain an entry for the current region, {region}.", "Replicas")
-    if len(replicas) > 1 and "StreamSpecification" not in table:
+    strong = _strong_members(table.pop(MODE, "EVENTUAL"), table.pop(WITNESSES, []), list(replicas))
+    if len(replicas) > 1 and not strong and "StreamSpecification" not in table:
         raise PropertyError("StreamSpecification is required for a table with more than one replica.", "Replicas")
-    if table.pop("MultiRegionConsistency", "EVENTUAL") != "EVENTUAL":
-        raise PropertyError("Trizone supports only the MultiRegionConsistency EVENTUAL.", "MultiRegionConsistency")
     scaling: dict[str, Any] = {}
     views = {name: _canonical(_in_region(table, each, scaling), stack_tags) for name, each in replicas.items()}
-    return _without_empty({**views.pop(region), "Replicas": views, "Scaling": scaling})
+    return _without_empty({**views.pop(region), "Replicas": views, "Scaling": scaling, **strong})
+
+
+def _strong_members(mode: str, witnesses: list[dict[str, str]], replicas: list[str]) -> Definition:
+    """Nothing for an eventually consistent table, or for one in a single region."""
+    if mode not in ("EVENTUAL", "STRONG"):
+        raise PropertyError(f"{MODE} must be EVENTUAL or STRONG.", MODE)
+    if witnesses and mode != "STRONG":
+        raise PropertyError(f"{WITNESSES} needs the {MODE} STRONG.", WITNESSES)
+    regions = [*replicas, *(each["Region"] for each in witnesses)]
+    if mode != "STRONG" or len(regions) == 1:
+        return {}
+    if len(witnesses) > 1 or len(regions) != 3 or len(set(regions)) != 3:
+        raise PropertyError(
+            "A strongly consistent table needs three different regions: three replicas, or two and a witness.", MODE
+        )
+    return {MODE: mode, WITNESSES: regions[len(replicas) :]}
 
 
 def by_name(entries: list[dict[str, Any]], key: str, *path: str) -> dict[str, Any]:
@@ -143,15 +161,27 @@ def check_update(old: Definition, new: Definition) -> None:
         raise PropertyError(INDEX_IS_FIXED, INDEXES)
     if len(before.keys() ^ after.keys()) > 1:
         raise PropertyError(ONE_INDEX, INDEXES)
-    regions = old.get("Replicas", {}).keys() ^ new.get("Replicas", {}).keys()
-    if len(regions) > 1:
+    if MODE in old or MODE in new:
+        _check_strong_update(old, new)
+    elif len(old.get("Replicas", {}).keys() ^ new.get("Replicas", {}).keys()) > 1:
         raise PropertyError("Only one replica can be added or removed in a single update.", "Replicas")
-    if "Replicas" in old and stream_view(old) != stream_view(new):
+    elif "Replicas" in old and stream_view(old) != stream_view(new):
         raise PropertyError("StreamSpecification can change only while a table has one replica.", "StreamSpecification")
     if ttl_attribute(old) and ttl_attribute(new) not in ("", ttl_attribute(old)):
         raise PropertyError(
             "Cannot change the attribute of time to live. Disable it first, and enable it in a later update.",
             "TimeToLiveSpecification",
+        )
+
+
+def _check_strong_update(old: Definition, new: Definition) -> None:
+    """All other regions come or go at once. No such change replaces the table."""
+    before, after = ((set(each.get("Replicas", ())), each.get(MODE), each.get(WITNESSES)) for each in (old, new))
+    if "Replicas" in old and "Replicas" in new and before != after:
+        raise PropertyError(
+            "The consistency mode, replicas and witness of a strongly consistent table are fixed. Remove all other "
+            "regions in one update, and add the new ones in a later update.",
+            MODE if old.get(MODE) != new.get(MODE) else "Replicas",
         )
 
 

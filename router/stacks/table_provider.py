@@ -61,6 +61,8 @@ class TableProvider(Provider):
         wanted, name = resource.definition, resource.physical_id
         for region in wanted.get("Replicas", ()):
             site.check_region(region, "Replicas")
+        for region in wanted.get(definitions.WITNESSES, ()):
+            site.check_region(region, definitions.WITNESSES)
         if name.startswith("arn:"):
             raise PropertyError("TableName must be a name, not an ARN.", "TableName")
         new = site.rehearse("CreateTable", requests.create_request(name, wanted), None)
@@ -126,7 +128,8 @@ def check_new_indexes(old: StackResource, new: Definition, site: Site) -> None:
 
 def bare(definition: Definition) -> Definition:
     """What is left of a table just before its deletion."""
-    return {name: value for name, value in definition.items() if name not in ("Replicas", "Scaling")}
+    gone = ("Replicas", "Scaling", definitions.MODE, definitions.WITNESSES)
+    return {name: value for name, value in definition.items() if name not in gone}
 
 
 def unprotect(resource: StackResource, site: Site) -> Requests:
@@ -142,6 +145,11 @@ def _warnings(resource: StackResource, site: Site) -> Iterator[str]:
         yield f"Time to live is enabled, so existing items whose attribute {ttl} is a past time will be deleted."
     if "KinesisStreamSpecification" in wanted and not site.has_kinesis:
         yield "The Kinesis destination stays inactive, because the setting kinesis_endpoint is empty."
+    if definitions.MODE in wanted and table is not None:
+        if table.journal is None and resource.touches(lambda each: each.get(definitions.MODE)):
+            yield "The update fails unless the table is empty, because it becomes strongly consistent."
+        elif resource.touches(definitions.stream_view):
+            yield f"The stream changes only in {site.region}; change the other replicas' at their endpoints."
     for region, replica in wanted.get("Replicas", {}).items():
         indexes = (
             (each, wanted[definitions.INDEXES][name]) for name, each in replica.get(definitions.INDEXES, {}).items()

@@ -5,7 +5,7 @@ Each step compares the definition with the table as it is now, so it can be repe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
 import orjson
@@ -16,10 +16,18 @@ from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import Attachments, Index, ScalingDimension, Table
 from trizone.router.scaling import names
 from trizone.router.stacks.model import Definition, PropertyError, StackResource
-from trizone.router.stacks.table_definition import INDEX_IS_FIXED, INDEXES, stream_view, tags_by_key, ttl_attribute
+from trizone.router.stacks.table_definition import (
+    INDEX_IS_FIXED,
+    INDEXES,
+    MODE,
+    WITNESSES,
+    stream_view,
+    tags_by_key,
+    ttl_attribute,
+)
 from trizone.router.tables.index_definitions import index_of
 from trizone.router.tables.index_description import index_warm_units
-from trizone.router.tables.replicas import is_replica
+from trizone.router.tables.replicas import ENDING, is_replica, status_in, witnesses_of
 from trizone.router.tables.table_description import warm_units
 
 ApiCall: TypeAlias = tuple[str, dict[str, Any]]
@@ -294,7 +302,8 @@ def _attach(state: TableState, arn: str, current: Attachments, part: Callable[[D
 
 
 def new_replicas(state: TableState) -> Requests:
-    """Replicas, and their own read units."""
+    """Replicas, and their own read units. Those of a strongly consistent table come in one request."""
+    together = []
     for region, replica in state.wanted.get("Replicas", {}).items():
         units = replica.get(_UNITS, {}).get("ReadCapacityUnits")
         is_fixed = units is not None and f"Read//{region}" not in state.wanted.get("Scaling", ())
@@ -303,16 +312,30 @@ def new_replicas(state: TableState) -> Requests:
             change["ProvisionedThroughputOverride"] = {"ReadCapacityUnits": units}
         if not is_replica(state.live, region):
             if state.resource.touches(lambda each: region in each.get("Replicas", ())):  # noqa: B023 - called at once
-                yield state.request(ReplicaUpdates=[{"Create": change}])
+                if MODE in state.wanted:
+                    together.append({"Create": change})
+                else:
+                    yield state.request(ReplicaUpdates=[{"Create": change}])
         elif is_fixed and units != state.live.read_overrides.get(region) and state.touches("Replicas"):
             yield state.request(ReplicaUpdates=[{"Update": change}])
+    if together:
+        witnesses = _witness_updates("Create", state.wanted.get(WITNESSES, ()))
+        yield state.request(MultiRegionConsistency="STRONG", ReplicaUpdates=together, **witnesses)
+
+
+def _witness_updates(action: str, regions: Iterable[str]) -> dict[str, Any]:
+    updates = [{action: {"RegionName": region}} for region in regions if region]
+    return {"GlobalTableWitnessUpdates": updates} if updates else {}
 
 
 def old_replicas(state: TableState) -> Requests:
     """Only those that the stack had defined."""
-    for region in state.dropped(lambda each: each.get("Replicas", {})):
-        if is_replica(state.live, region):
-            yield state.request(ReplicaUpdates=[{"Delete": {"RegionName": region}}])
+    dropped, journal = state.dropped(lambda each: each.get("Replicas", {})), state.live.journal
+    updates = [{"Delete": {"RegionName": region}} for region in dropped if is_replica(state.live, region)]
+    if journal is None:
+        yield from (state.request(ReplicaUpdates=[update]) for update in updates)
+    elif updates and journal.state not in ENDING:
+        yield state.request(ReplicaUpdates=updates, **_witness_updates("Delete", [journal.witness]))
 
 
 def auto_scaling(state: TableState) -> Requests:
@@ -370,15 +393,20 @@ def settled_replicas(state: TableState) -> Requests:
     wanted = state.wanted.get("Replicas", {})
     for region in (*wanted, *state.dropped(lambda each: each.get("Replicas", {}))) if state.touches("Replicas") else ():
         check_replica(state.live, region, is_wanted=region in wanted)
+    if state.touches(WITNESSES) and state.live.journal is None and witnesses_of(state.live):
+        raise resource_in_use("The witness is still being deleted.")
     yield from ()
 
 
 def check_replica(table: Table, region: str, *, is_wanted: bool) -> None:
     """Raises `ResourceInUseException` while the replica is on its way, and PropertyError if it has failed."""
-    state = entry.state if (entry := replica_of(table, region)) else ""
-    if is_wanted and state == "CREATION_FAILED":
-        raise PropertyError(f"A table named {table.name} already exists in {region}.")
-    if state in (("CREATING", "FILLING") if is_wanted else ("DELETING",)):
+    if (entry := replica_of(table, region)) is None:
+        return
+    if is_wanted and entry.state == "CREATION_FAILED":
+        failure = table.ended_journal.failure if table.ended_journal else ""
+        raise PropertyError(failure or f"A table named {table.name} already exists in {region}.")
+    status = status_in(table, entry) if is_replica(table, region) else entry.state
+    if status == ("CREATING" if is_wanted else "DELETING"):
         raise resource_in_use(f"The replica in {region} is still being {'made' if is_wanted else 'deleted'}.")
 
 

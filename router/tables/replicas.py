@@ -15,7 +15,7 @@ import msgspec
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.regions import PRESENT, made_global, next_since, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
-from trizone.dynamo.table import RegionReplica, Table
+from trizone.dynamo.table import Journal, RegionReplica, Table
 from trizone.router.tables import table_checks as checks
 from trizone.router.tables.description_parts import warm_throughput
 from trizone.router.tables.stream_definitions import changed_streams
@@ -33,6 +33,9 @@ SOURCE_MS: Final = 86_400_000
 """How long a region cannot be removed after it was the source of a new replica."""
 VIEW: Final = "NEW_AND_OLD_IMAGES"
 NO_ACTIONS: Final = "There are no actions specified in the Replica Update Action of the request."
+
+ENDING: Final = ("ENDING", "FORCED")
+"""The states of a journal whose other regions are about to go."""
 
 _SHOWN: Final = {"CREATING": "CREATING", "FILLING": "CREATING", "ACTIVE": "ACTIVE", "DELETING": "DELETING"}
 _SHARED: Final = (
@@ -78,12 +81,18 @@ def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> 
 
 
 def with_replica_updates(
-    table: Table, updates: Sequence[Mapping[str, Any]], region: str, regions: Collection[str], now: float
+    table: Table,
+    updates: Sequence[Mapping[str, Any]],
+    region: str,
+    regions: Collection[str],
+    now: float,
+    *,
+    needs_stream: bool = True,
 ) -> Table:
     """Apply the replica updates to the table. `regions` are all available regions."""
     for update in updates:
         if (wanted := update.get("Create")) is not None:
-            table = with_replica(table, wanted["RegionName"], region, regions, now)
+            table = with_replica(table, wanted["RegionName"], region, regions, now, needs_stream=needs_stream)
             table = _with_read_override(table, wanted)
         elif (wanted := update.get("Update")) is not None:
             table = _with_read_override(table, wanted)
@@ -105,7 +114,9 @@ def _with_read_override(table: Table, wanted: Mapping[str, Any]) -> Table:
     return msgspec.structs.replace(table, read_overrides=overrides)
 
 
-def with_replica(table: Table, added: str, region: str, regions: Collection[str], now: float) -> Table:
+def with_replica(
+    table: Table, added: str, region: str, regions: Collection[str], now: float, *, needs_stream: bool = True
+) -> Table:
     """The table with a replica that is to be made in another region."""
     if added not in regions:
         raise validation(
@@ -119,7 +130,9 @@ def with_replica(table: Table, added: str, region: str, regions: Collection[str]
             f"Failed to create a the new replica of table with name: ‘{table.name}’ because one or more replicas "
             "already existed as tables."
         )
-    table = with_inherited_targets(_with_stream(table, now), region, added)
+    table = with_inherited_targets(_with_stream(table, now) if needs_stream else table, region, added)
+    if table.ended_journal is not None:  # its failure is no longer the latest
+        table = msgspec.structs.replace(table, ended_journal=msgspec.structs.replace(table.ended_journal, failure=""))
     table = made_global(table, region, int(now * 1000))
     if not table.global_version:
         table = msgspec.structs.replace(table, global_version="2019.11.21")
@@ -209,31 +222,53 @@ def with_shared_changes(before: Table, after: Table, now: float) -> Table:
 def describe_replicas(table: Table) -> dict[str, Any]:
     """The replica members of a table's description, which list only the other regions."""
     found = [
-        {"RegionName": replica.region, "ReplicaStatus": status_of(replica)}
+        {"RegionName": replica.region, "ReplicaStatus": status_in(table, replica)}
         | _indexes(table)
         | _override(table, replica.region)
         for replica in others(table)
     ]
+    reason = table.ended_journal.failure if table.ended_journal else ""
     failed = [
         {
             "RegionName": replica.region,
             "ReplicaStatus": "CREATION_FAILED",
-            "ReplicaStatusDescription": "Failed to create a the new replica: a table of this name exists there",
+            "ReplicaStatusDescription": reason
+            or "Failed to create a the new replica: a table of this name exists there",
         }
         for replica in table.replicas
         if replica.state == "CREATION_FAILED"
     ]
-    if table.global_version != "2019.11.21" or not (found or failed):
-        return {}
-    return {
-        "GlobalTableVersion": table.global_version,
+    members = {
         "Replicas": found + failed,
-        "MultiRegionConsistency": "EVENTUAL",
+        "GlobalTableWitnesses": witnesses_of(table),
+        "MultiRegionConsistency": table.journal and "STRONG",  # DynamoDB never shows EVENTUAL
     }
+    if table.global_version != "2019.11.21" or not any(members.values()):
+        return {}
+    return {"GlobalTableVersion": table.global_version} | {name: value for name, value in members.items() if value}
+
+
+def witnesses_of(table: Table) -> list[dict[str, str]]:
+    """GlobalTableWitnesses. A witness whose table could not be created is not shown."""
+    journal = table.journal or table.ended_journal
+    if journal is None or not journal.witness or journal.failure:
+        return []
+    return [
+        {"RegionName": journal.witness, "WitnessStatus": _status_of_journal(journal) if table.journal else "DELETING"}
+    ]
+
+
+def status_in(table: Table, replica: RegionReplica) -> str:
+    """The ReplicaStatus. The regions of a strongly consistent table come and go together."""
+    return _status_of_journal(table.journal) if table.journal and replica.state in PRESENT else status_of(replica)
+
+
+def _status_of_journal(journal: Journal) -> str:
+    return "DELETING" if journal.state in ENDING else "ACTIVE" if journal.state == "ACTIVE" else "CREATING"
 
 
 def status_of(replica: RegionReplica) -> str:
-    """The ReplicaStatus."""
+    """The status of the entry itself."""
     return _SHOWN[replica.state]
 
 

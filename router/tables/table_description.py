@@ -73,7 +73,10 @@ def describe(
 def _status(table: Table) -> str:
     """A table whose region is leaving is deleted only after the other regions have been notified."""
     own = replica_of(table, table.region) if table.region else None
-    return "DELETING" if own is not None and own.state in ("DELETING", "REMOVED") else table.status
+    if own is not None and own.state in ("DELETING", "REMOVED"):
+        return "DELETING"
+    is_changing = table.status == "ACTIVE" and table.journal is not None and table.journal.state != "ACTIVE"
+    return "UPDATING" if is_changing else table.status
 
 
 def describe_deleted(table: Table, region: str, account_id: str, now: float, items: int, size: int) -> dict[str, Any]:

@@ -46,7 +46,7 @@ OCCUPYING: Final = ("BillingMode", "ProvisionedThroughput", "StreamSpecification
 
 def check_changes(body: dict[str, Any]) -> None:
     """Raises ValidationException if the request changes nothing, or combines changes that need separate requests."""
-    wanted = {member for member in CHANGES if _asks(body, member)}
+    wanted = changes_in(body)
     if not wanted:
         raise validation(
             "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates, "
@@ -60,13 +60,18 @@ def check_changes(body: dict[str, Any]) -> None:
         _check_together(wanted, body)
 
 
+def changes_in(body: Mapping[str, Any]) -> set[str]:
+    """The members of `CHANGES` that the request has."""
+    return {member for member in CHANGES if _asks(body, member)}
+
+
 def occupies_table(body: Mapping[str, Any]) -> bool:
     """Whether the response shows the table as UPDATING. Other changes show only in the affected part."""
     updates = body.get("GlobalSecondaryIndexUpdates") or ()
     return any(body.get(member) for member in OCCUPYING) or any("Update" not in update for update in updates)
 
 
-def _asks(body: dict[str, Any], member: str) -> bool:
+def _asks(body: Mapping[str, Any], member: str) -> bool:
     value = body.get(member)
     return value is not None and (bool(value) or member not in NONE_IF_EMPTY)
 

@@ -15,7 +15,7 @@ from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys
 from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
-from trizone.console.model.table_view import TableDetails, create_request
+from trizone.console.model.table_view import TableDetails, create_request, with_regions
 from trizone.console.monitor import ClusterMonitor
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
@@ -77,7 +77,8 @@ class ConsoleSession:
         if described.get("DeletionProtectionEnabled"):
             request["DeletionProtectionEnabled"] = True
         recovers = recovery.get("PointInTimeRecoveryStatus") == "ENABLED"
-        return TableDetails(TableDefinition(request, schema.ttl_attribute, recovers), described, ttl, recovery)
+        definition = with_regions(TableDefinition(request, schema.ttl_attribute, recovers), described)
+        return TableDetails(definition, described, ttl, recovery)
 
     def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
         """Of the table and its global indexes. Raises ClientError."""

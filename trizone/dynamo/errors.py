@@ -138,6 +138,7 @@ def replicated_write_conflict() -> ApiError:
         "ReplicatedWriteConflictException",
         "The request was rejected because one or more items in the request are being modified by a request in another "
         "Region.",
+        status=409,  # botocore retries it only with this status (data/_retry.json)
     )
 
 

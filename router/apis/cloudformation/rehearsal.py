@@ -15,6 +15,7 @@ from trizone.router.apis.lambda_.options import new_mapping
 from trizone.router.apis.scaling.operations import SCALING
 from trizone.router.context import RequestContext
 from trizone.router.tables.continuous_backups import with_recovery
+from trizone.router.tables.strong import check_strong_request
 
 _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
 
@@ -26,6 +27,7 @@ def rehearse(context: RequestContext, name: str, request: dict[str, Any], table:
         case "CreateTable":
             return create_table.table_of(body, context)
         case "UpdateTable" if table is not None:
+            check_strong_request(body, context.region)
             update_table.check_request(body)
             return update_table.changed_table(table, body, context)
         case "UpdateTimeToLive" if table is not None:

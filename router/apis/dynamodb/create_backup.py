@@ -12,6 +12,7 @@ from trizone.router.backups.descriptions import backup_details
 from trizone.router.backups.lookup import backup_arn
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
+from trizone.router.strong_reads import catch_up
 from trizone.router.tables.continuous_backups import find_backup_source
 
 
@@ -23,6 +24,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         table = await find_backup_source(body["TableName"], context)
         if not context.catalog.topology.enabled(Feature.ARCHIVE):
             raise unavailable("Backups need the new version on every process: finish the upgrade, then try again")
+        await catch_up(table, context)
         now = context.clock.wall()
         key, backup = await context.catalog.archive.create_backup(table, body["BackupName"], now, context.random)
         return orjson.dumps({"BackupDetails": backup_details(backup_arn(key, context), backup, "CREATING")})

@@ -13,6 +13,7 @@ from trizone.router.apis.dynamodb.describe_table import counts
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.replicas import leaving, others
+from trizone.router.tables.strong import check_deletable
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_description import describe_deleted
 from trizone.router.tables.table_lookup import check_idle, find_table
@@ -25,6 +26,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         table = await find_table(body["TableName"], context, restoring=True)
         if table.loading != "import":  # deleting the table cancels an import
             check_idle(table, "UPDATING")
+        check_deletable(table)
         if table.deletion_protection:
             raise validation(
                 "Resource cannot be deleted as it is currently protected against deletion. "
@@ -40,7 +42,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         now = context.clock.wall()
         if others(table):  # the replicator tells the other regions, and then drops it
             dropped = await change_table(
-                lambda: find_table(body["TableName"], context), lambda newest: leaving(newest, now), context
+                lambda: find_table(body["TableName"], context), lambda newest: _leaving(newest, now), context
             )
         else:
             dropped = await _drop(table, context)
@@ -48,6 +50,11 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         return orjson.dumps({"TableDescription": description})
 
     return Work(run)
+
+
+def _leaving(table: Table, now: float) -> Table:
+    check_deletable(table)
+    return leaving(table, now)
 
 
 async def _drop(table: Table, context: RequestContext) -> Table:

@@ -25,6 +25,7 @@ from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.schema_checks import selected_key
 from trizone.router.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.router.plan import Plan, Work, carry_out
+from trizone.router.tables.strong import check_transactional
 from trizone.router.tables.table_lookup import own_table_name
 from trizone.router.transactions.answers import read_capacity, write_capacity
 from trizone.router.transactions.coordinator import Coordinator
@@ -62,6 +63,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         tables = await _find_tables(statements, context)
+        check_transactional(tables.values())
         planned = (_plan_reads if reads else _plan_writes)(statements, tables, body, context)
         return await carry_out(planned, context.executor)
 

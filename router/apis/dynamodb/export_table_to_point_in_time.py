@@ -17,6 +17,7 @@ from trizone.router.context import RequestContext
 from trizone.router.items.selection import wire_query
 from trizone.router.plan import Plan, Work
 from trizone.router.reads.read_target import find_target
+from trizone.router.strong_reads import catch_up
 from trizone.router.tables.table_lookup import look_up
 from trizone.router.transfers.buckets import check_output
 from trizone.router.transfers.descriptions import describe_export
@@ -38,6 +39,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             table = await look_up(name, context)
             if table is None or table.status == "CREATING":
                 raise ApiError("TableNotFoundException", f"Table not found: {body['TableArn']}")
+            await catch_up(table, context)
             source = await export_source(body, table, context)
             job = await start_job(EXPORT, request, table, context, _selection(body, table, context), source)
         if job.details(Transfer).request != request:

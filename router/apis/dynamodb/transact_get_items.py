@@ -28,6 +28,7 @@ from trizone.router.items.transaction_checks import (
     raise_invalid,
 )
 from trizone.router.plan import Plan, Work
+from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import read_capacity
 from trizone.router.transactions.reads import read_together
 from trizone.router.transactions.requests import Read
@@ -51,6 +52,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     gets = [_get(member["Get"]) for member in body["TransactItems"]]
 
     def for_tables(tables: dict[str, Table]) -> Plan:
+        check_transactional(tables.values())
         reads = _reads(gets, tables)
 
         async def run() -> bytes:

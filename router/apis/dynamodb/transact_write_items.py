@@ -35,6 +35,7 @@ from trizone.router.items.transaction_checks import (
     raise_invalid,
 )
 from trizone.router.plan import Plan, Work
+from trizone.router.tables.strong import check_transactional
 from trizone.router.transactions.answers import collections, write_capacity
 from trizone.router.transactions.coordinator import Coordinator, TransactionIdentity
 from trizone.router.transactions.requests import TransactionAction
@@ -65,6 +66,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation(f"Transaction payload size cannot exceed 4MB. Payload Size: {size}")
 
     def for_tables(tables: dict[str, Table]) -> Plan:
+        check_transactional(tables.values())
         members = _members(actions, tables)
         identity = identity_of(context, body.get("ClientRequestToken"), payload_of(body, "TransactItems"))
 

@@ -11,25 +11,27 @@ from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import without_orphaned_targets
 from trizone.dynamo.table import Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput, switches_with
+from trizone.router.access.permissions import on_table_update
+from trizone.router.api import OperationSpec
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.replica_calls import check_unprotected
+from trizone.router.strong_reads import check_empty
 from trizone.router.tables import table_checks as checks
 from trizone.router.tables import warm_throughput
 from trizone.router.tables.encryption import changed_key
 from trizone.router.tables.index_updates import being_updated, check_updates, with_updated_indexes
-from trizone.router.tables.replicas import check_replica_updates, others, with_replica_updates, with_shared_changes
+from trizone.router.tables.replicas import check_replica_updates, others, with_shared_changes
 from trizone.router.tables.stream_definitions import changed_streams
+from trizone.router.tables.strong import check_strong_request, is_founding, regions_in, with_regions
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.table_lookup import check_idle, find_table
 from trizone.router.tables.update_rules import check_changes, with_class
 from trizone.router.tables.warm_throughput import show_warming, with_warmth
 
 NOT_SUPPORTED = (
-    "MultiRegionConsistency",
-    "GlobalTableWitnessUpdates",
     "GlobalTableSettingsReplicationMode",
     "DisassociationProtectionEnabled",
     "VectorIndexUpdates",
@@ -38,13 +40,18 @@ NOT_SUPPORTED = (
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request, compute the new definition, and have auto-admin store it."""
+    check_strong_request(body, context.region)
     check_request(body)
     check_replica_updates(body.get("ReplicaUpdates") or [], context.region)
 
     async def run() -> bytes:
         before: list[Table] = []
-        if removed := [each["Delete"]["RegionName"] for each in body.get("ReplicaUpdates") or () if each.get("Delete")]:
+        if removed := regions_in(body, "ReplicaUpdates", "Delete"):
             await check_unprotected(body["TableName"], removed, context)
+        if is_founding(body):
+            check_idle(table := await find_table(body["TableName"], context), "UPDATING")
+            changed_table(table, body, context)  # its errors come first
+            await check_empty(table, context)
 
         def change(table: Table) -> Table:
             before[:] = [table]
@@ -87,7 +94,7 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     elif table.region in table.read_overrides and "ProvisionedThroughput" in body:
         changes["read_overrides"] = table.read_overrides | {table.region: table.throughput.read}
     if "StreamSpecification" in body:
-        if others(table) and not body["StreamSpecification"]["StreamEnabled"]:
+        if others(table) and table.journal is None and not body["StreamSpecification"]["StreamEnabled"]:
             raise validation(f"{INVALID}Disabling Stream is not allowed for a Global Table replica.")
         changes["streams"] = changed_streams(table, body["StreamSpecification"], now)
     if "DeletionProtectionEnabled" in body:
@@ -97,9 +104,7 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
     if "SSESpecification" in body:
         changes["sse_key"] = changed_key(table.sse_key, body["SSESpecification"], context.region, context.account_id)
     changed = msgspec.structs.replace(table, **changes)
-    changed = with_replica_updates(
-        changed, body.get("ReplicaUpdates") or [], context.region, context.catalog.regions, now
-    )
+    changed = with_regions(changed, body, context)
     return with_shared_changes(before, changed, now)
 
 
@@ -146,3 +151,6 @@ def _with_warm_throughput(table: Table, wanted: dict[str, int]) -> Table:
         warm_read=wanted.get("ReadUnitsPerSecond", table.warm_read),
         warm_write=wanted.get("WriteUnitsPerSecond", table.warm_write),
     )
+
+
+SPEC = OperationSpec(plan, on_table_update)

@@ -12,6 +12,7 @@ from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.replicas import with_shared_changes
+from trizone.router.tables.strong import NO_TIME_TO_LIVE
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_lookup import find_table
 
@@ -40,6 +41,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 def changed_table(table: Table, wanted: dict[str, Any], now: float) -> Table:
     """The table with another time to live; `now` in seconds since the epoch. Raises ApiError, in DynamoDB's words."""
     enabled, attribute, current = wanted["Enabled"], wanted["AttributeName"], table.ttl_attribute
+    if enabled and table.journal is not None:
+        raise validation(NO_TIME_TO_LIVE)
     if not enabled and not current:
         raise validation("TimeToLive is already disabled")
     if current and attribute != current:

@@ -29,7 +29,7 @@ def error_of(call, *arguments, **options):
     return raised.value.response
 
 
-@pytest.mark.parametrize("kind", ["throttle", "internal-error", "lost-reply"])
+@pytest.mark.parametrize("kind", ["throttle", "internal-error", "lost-reply", "write-conflict"])
 def test_the_sdk_retries_exactly_the_next_requests(faults, client, table, kind):
     fault = faults.add(kind, table=table, next=2)
     assert [put(client, table), put(client, table)] == [2, 0]
@@ -42,6 +42,7 @@ def test_the_sdk_retries_exactly_the_next_requests(faults, client, table, kind):
         ("throttle", 400, "ThrottlingException"),
         ("internal-error", 500, "InternalServerError"),
         ("conflict", 400, "TransactionConflictException"),
+        ("write-conflict", 409, "ReplicatedWriteConflictException"),
     ],
 )
 def test_without_retries_the_write_fails_and_has_no_effect(faults, no_retries, table, kind, status, code):
@@ -131,6 +132,23 @@ def test_a_throttled_key_fails_only_its_member_of_a_batch(faults, no_retries, ta
         responses = no_retries.batch_execute_statement(Statements=statements)["Responses"]
         assert [each.get("Error", {}).get("Code") for each in responses] == codes
     assert ids(no_retries, table) == "acd"
+
+
+def test_a_write_conflict_meets_the_matching_writes_outside_transactions(faults, no_retries, table):
+    faults.write_conflict(table=table, key={"id": "b"})
+    assert no_retries.batch_write_item(RequestItems={table: puts("ab")})["UnprocessedItems"] == {table: puts("b")}
+    insert = {"Statement": f"INSERT INTO \"{table}\" VALUE {{'id': 'b'}}"}
+    for call, request in (
+        (no_retries.batch_write_item, {"RequestItems": {table: puts("b")}}),
+        (no_retries.update_item, {"TableName": table, "Key": key("b")}),
+        (no_retries.delete_item, {"TableName": table, "Key": key("b")}),
+        (no_retries.execute_statement, insert),
+    ):
+        assert error_of(call, **request)["Error"]["Code"] == "ReplicatedWriteConflictException"
+    (response,) = no_retries.batch_execute_statement(Statements=[insert])["Responses"]
+    assert ("another Region" in response["Error"]["Message"], get(no_retries, table, "b")) == (True, None)
+    no_retries.transact_write_items(TransactItems=[{"Put": {"TableName": table, "Item": key("b")}}])
+    assert ids(no_retries, table) == "ab"
 
 
 @pytest.mark.parametrize(("kind", "code"), [("conflict", "TransactionConflict"), ("throttle", "ThrottlingError")])

@@ -72,3 +72,8 @@ def scaling_policy(name="follow", way="Read", value=70):
 
 def template(sections=None, **resources):
     return json.dumps({"Resources": resources, **(sections or {})})
+
+
+def strong_table(*regions, witness=None, **properties):
+    strong = {"MultiRegionConsistency": "STRONG", "GlobalTableWitnesses": witness and [{"Region": witness}]}
+    return global_table(*regions, **{**strong, "StreamSpecification": None, **properties})

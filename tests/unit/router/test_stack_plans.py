@@ -1,5 +1,6 @@
 """Plans follow AWS's rules of updates."""
 
+import json
 from functools import partial
 from types import SimpleNamespace
 
@@ -16,6 +17,7 @@ from tests.support.samples.stacks import (
     index,
     mapping,
     scaling_policy,
+    strong_table,
     table,
     target,
     template,
@@ -23,17 +25,23 @@ from tests.support.samples.stacks import (
 )
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.console.model.actions import TableDefinition
+from trizone.console.model.table_view import with_regions
+from trizone.console.model.templates import cloudformation
 from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
 from trizone.router.stacks import planning
 from trizone.router.stacks.model import TABLE_TYPES, Stack, StackInput
 from trizone.router.stacks.provider import Site
+from trizone.router.stacks.table_definition import define_global_table
 from trizone.router.stacks.table_requests import create_request
 from trizone.templates.stack import StackScope, StackTemplate, parse
 
 REGIONS = ("us-east-1", "eu-west-1", "eu-north-1")
 CLOCK = ManualClock()
-CONTEXT = RequestContext(catalog=SimpleNamespace(regions=REGIONS), executor=None, clock=CLOCK, random=SeededRandom(1))
+CATALOG = SimpleNamespace(regions=REGIONS, topology=Topology(feature_level=SUPPORTED_LEVEL))
+CONTEXT = RequestContext(catalog=CATALOG, executor=None, clock=CLOCK, random=SeededRandom(1))
 SITE = Site(Topology(), REGIONS[0], CONTEXT.account_id, REGIONS, True, partial(rehearse, CONTEXT), "shop", {})
 IN_PLACE, REPLACED = "in place", "replaced"
 SORTED = {
@@ -165,7 +173,13 @@ def test_a_change_among_several_resources(plan, before, changed, expected):
         (global_table(Replicas=[{"Region": "eu-west-1"}]), "current region, us-east-1"),
         (global_table("eu-west-1", StreamSpecification=None), "StreamSpecification is required"),
         (global_table(BillingMode="PROVISIONED"), "ProvisionedThroughputSettings must be specified"),
-        (global_table(MultiRegionConsistency="STRONG"), "EVENTUAL"),
+        (global_table(MultiRegionConsistency="SOME"), "EVENTUAL or STRONG"),
+        (strong_table("eu-west-1"), "three different regions"),
+        (strong_table("eu-west-1", witness="eu-west-1"), "three different regions"),
+        (strong_table("eu-west-1", witness="ap-south-1"), "trizone up --regions"),
+        (strong_table("eu-west-1", witness="eu-north-1", MultiRegionConsistency=None), "needs the MultiRegion"),
+        (strong_table(*REGIONS[1:], **TTL), "Time To Live is not supported"),
+        (strong_table(*REGIONS[1:], **LOCAL), "Local secondary indexes are not supported"),
     ],
 )
 def test_a_new_table_that_must_fail(plan, resource, expected):
@@ -197,3 +211,40 @@ def test_a_limit_of_the_live_table_shows_in_the_plan(plan, before, after, live, 
 def test_a_removed_table_is_deleted_unless_it_is_kept(plan, removed, deletes):
     (change,) = plan({"Orders": table(), "Old": removed}, {"Orders": table()})
     assert (change.action, change.deletes_table) == ("Remove", deletes)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_refused"),
+    [
+        (global_table(), strong_table(*REGIONS[1:]), False),
+        (strong_table(*REGIONS[1:]), strong_table(), False),
+        (strong_table(*REGIONS[1:]), strong_table(*REGIONS[1:], **KEYS_ONLY), False),
+        (global_table(*REGIONS[1:]), strong_table(*REGIONS[1:], **STREAM), True),
+        (strong_table(*REGIONS[1:], **STREAM), global_table(*REGIONS[1:]), True),
+        (strong_table(*REGIONS[1:]), strong_table(REGIONS[1], witness=REGIONS[2]), True),
+    ],
+)
+def test_the_regions_of_a_strong_table_come_and_go_together(plan, before, after, is_refused):
+    (change,) = plan({"Orders": before}, {"Orders": after})
+    assert "are fixed" in change.error if is_refused else not change.error
+
+
+@pytest.mark.parametrize("capacity", [{"OnDemandThroughput": {"MaxReadRequestUnits": 9}}, units(3, 4)])
+def test_the_consoles_template_of_a_strong_table_can_be_deployed(plan, capacity):
+    of_index = {name: each for name, each in capacity.items() if name != "BillingMode"}
+    request = table(TableName="orders", indexes=["one"], **capacity, **PROTECTED)["Properties"]
+    request["GlobalSecondaryIndexes"] = [index("one", **of_index)]
+    described = {
+        "TableArn": SITE.arn("orders"),
+        "MultiRegionConsistency": "STRONG",
+        "Replicas": [{"RegionName": REGIONS[1], "ReplicaStatus": "ACTIVE"}],
+        "GlobalTableWitnesses": [{"RegionName": REGIONS[2], "WitnessStatus": "ACTIVE"}],
+    }
+    definition = with_regions(TableDefinition(request, recovery=True), described)
+    resources = json.loads(cloudformation(definition))["Resources"]
+    (change,) = plan(None, resources)
+    assert not change.error
+    made = define_global_table(resources["Table"]["Properties"], {}, REGIONS[0])
+    assert (list(made["Replicas"]), made["GlobalTableWitnesses"]) == ([REGIONS[1]], [REGIONS[2]])
+    for owner in (made, made["GlobalSecondaryIndexes"]["one"], made["Replicas"][REGIONS[1]]):
+        assert of_index.items() <= owner.items()

@@ -15,6 +15,10 @@ class TableDefinition:
     request: Json
     ttl_attribute: str = ""
     recovery: bool = False
+    replicas: tuple[str, ...] = ()
+    """The regions of a global table, this one first."""
+    is_strong: bool = False
+    witnesses: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from trizone.cluster.monitoring.hot_keys import CAPACITY_STEP_SECONDS, HotKey, HotKeys
@@ -38,6 +38,21 @@ def create_request(described: Json) -> Json:
     if units := described.get("ProvisionedThroughput"):
         request["ProvisionedThroughput"] = {name: units[name] for name in ("ReadCapacityUnits", "WriteCapacityUnits")}
     return request | {name: list(map(create_request, described[name])) for name in _INDEXES if name in described}
+
+
+def with_regions(table: TableDefinition, described: Json) -> TableDefinition:
+    """The definition with the replicas and witnesses that the description shows, except those that go or failed."""
+    others, witnesses = (
+        tuple(each["RegionName"] for each in described.get(member, ()) if each[status] in ("CREATING", "ACTIVE"))
+        for member, status in (("Replicas", "ReplicaStatus"), ("GlobalTableWitnesses", "WitnessStatus"))
+    )
+    if not others:
+        return table
+    replicas, is_strong = (
+        (described["TableArn"].split(":")[3], *others),
+        described.get("MultiRegionConsistency") == "STRONG",
+    )
+    return replace(table, replicas=replicas, is_strong=is_strong, witnesses=witnesses)
 
 
 def key_label(types: Mapping[str, str]) -> str:
@@ -76,10 +91,16 @@ class TableDetails:
             "Stream": VIEWS.get(request.get("StreamSpecification", {}).get("StreamViewType"), "Off"),
             "Deletion protection": "On" if request.get("DeletionProtectionEnabled") else "Off",
             "Replicas": ", ".join(each["RegionName"] for each in self.described.get("Replicas", ())) or UNKNOWN,
+            **self._consistency_facts(),
             "Tags": ", ".join(f"{tag['Key']}={tag['Value']}" for tag in request.get("Tags", ())) or UNKNOWN,
             "Created": time_text(self.described["CreationDateTime"]),
             "ARN": self.described["TableArn"],
         }
+
+    def _consistency_facts(self) -> dict[str, str]:
+        table = self.definition
+        facts = {"Consistency across regions": "Strong" if table.is_strong else "Eventual"} if table.replicas else {}
+        return facts | ({"Witness": ", ".join(table.witnesses)} if table.witnesses else {})
 
     def recovery_facts(self) -> dict[str, str]:
         """The state of point-in-time recovery."""

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 
 from trizone.console.model.actions import ClientOptions, Json, TableDefinition
 
+_PER_REPLICA = ("DeletionProtectionEnabled", "PointInTimeRecoverySpecification", "TableClass", "Tags")
+
 
 def cloudformation(table: TableDefinition) -> str:
     """A template in JSON. Tools read it as YAML, which has no escaped surrogate pairs."""
@@ -18,8 +20,39 @@ def cloudformation(table: TableDefinition) -> str:
         properties["TimeToLiveSpecification"] = {"AttributeName": table.ttl_attribute, "Enabled": True}
     if table.recovery:
         properties["PointInTimeRecoverySpecification"] = {"PointInTimeRecoveryEnabled": True}
-    resources = {"Table": {"Type": "AWS::DynamoDB::Table", "Properties": properties}}
+    kind, properties = ("GlobalTable", _as_global(table, properties)) if table.replicas else ("Table", properties)
+    resources = {"Table": {"Type": f"AWS::DynamoDB::{kind}", "Properties": properties}}
     return json.dumps({"AWSTemplateFormatVersion": "2010-09-09", "Resources": resources}, indent=2, ensure_ascii=False)
+
+
+def _as_global(table: TableDefinition, properties: Json) -> Json:
+    """A GlobalTable's properties from a Table's. Every replica gets this region's settings."""
+    shared, own = _shared_and_own(properties)
+    own |= {name: shared.pop(name) for name in _PER_REPLICA if name in shared}
+    if indexes := [_shared_and_own(each) for each in table.global_indexes]:
+        shared["GlobalSecondaryIndexes"] = [index for index, _ in indexes]
+        own["GlobalSecondaryIndexes"] = [{"IndexName": index["IndexName"], **reads} for index, reads in indexes]
+    shared["Replicas"] = [{"Region": region, **own} for region in table.replicas]
+    if table.is_strong:
+        shared["MultiRegionConsistency"] = "STRONG"
+    if table.witnesses:
+        shared["GlobalTableWitnesses"] = [{"Region": region} for region in table.witnesses]
+    return shared
+
+
+def _shared_and_own(owner: Json) -> tuple[Json, Json]:
+    """A table or index with its write capacity, and a replica's read capacity. Writes must have auto scaling."""
+    shared, own = dict(owner), dict[str, object]()
+    if units := shared.pop("ProvisionedThroughput", None):
+        scaling = dict.fromkeys(("MinCapacity", "MaxCapacity"), units["WriteCapacityUnits"])
+        scaling["TargetTrackingScalingPolicyConfiguration"] = {"TargetValue": 70}
+        shared["WriteProvisionedThroughputSettings"] = {"WriteCapacityAutoScalingSettings": scaling}
+        own["ReadProvisionedThroughputSettings"] = {"ReadCapacityUnits": units["ReadCapacityUnits"]}
+    limits = shared.pop("OnDemandThroughput", {})
+    for way, holder in (("Write", shared), ("Read", own)):
+        if limits.get(member := f"Max{way}RequestUnits", -1) > 0:
+            holder[f"{way}OnDemandThroughputSettings"] = {member: limits[member]}
+    return shared, own
 
 
 def terraform(table: TableDefinition, options: ClientOptions) -> str:

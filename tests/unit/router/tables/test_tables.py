@@ -259,8 +259,8 @@ BAD_UPDATES = [
     ),
     (
         on_demand(),
-        {"GlobalTableWitnessUpdates": [{}]},
-        f"{INVALID}Trizone does not support GlobalTableWitnessUpdates yet",
+        {"DisassociationProtectionEnabled": True},
+        f"{INVALID}Trizone does not support DisassociationProtectionEnabled yet",
     ),
 ]
 
