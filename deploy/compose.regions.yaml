@@ -1,10 +1,11 @@
-# Two regions on one machine, each a whole small cluster with an id, a network and data of its own, joined by their
-# replicators: what is needed to try global tables.
+# Three regions on one machine, each a whole small cluster with an id, a network and data of its own, joined by their
+# replicators: what is needed to try global tables of both consistency modes.
 #
 #   docker compose -f deploy/compose.regions.yaml up --build --wait
 #
-# Then talk to us-east-1 at http://127.0.0.1:8001 and to eu-central-1 at http://127.0.0.1:8002. The replicators share a
-# secret: set REGIONS_TOKEN to one of your own (at least 16 characters) before anybody else can reach them.
+# Then talk to us-east-1 at http://127.0.0.1:8001, to eu-central-1 at port 8002 and to ap-northeast-1 at port 8003. The
+# replicators share a secret: set REGIONS_TOKEN to one of your own (at least 16 characters) before anybody else can
+# reach them.
 name: trizone-regions
 
 x-service: &service
@@ -22,7 +23,7 @@ x-init: &init
   network_mode: none
   healthcheck: { disable: true }
 
-x-regions: &regions us-east-1,eu-central-1
+x-regions: &regions us-east-1,eu-central-1,ap-northeast-1
 x-token: &token ${REGIONS_TOKEN:-only-for-trying-on-one-machine}
 
 x-us: &us
@@ -40,6 +41,15 @@ x-eu: &eu
   depends_on: { eu-init: { condition: service_completed_successfully } }
 x-eu-environment: &eu-environment
   TRIZONE_AUTO_ADMINS: eu-auto-admin:7000
+  TRIZONE_LISTEN: 0.0.0.0:7000
+  TRIZONE_DATA: /data
+  TRIZONE_DATA_SLOTS: "true"
+x-ap: &ap
+  <<: *service
+  networks: [ap]
+  depends_on: { ap-init: { condition: service_completed_successfully } }
+x-ap-environment: &ap-environment
+  TRIZONE_AUTO_ADMINS: ap-auto-admin:7000
   TRIZONE_LISTEN: 0.0.0.0:7000
   TRIZONE_DATA: /data
   TRIZONE_DATA_SLOTS: "true"
@@ -91,7 +101,7 @@ services:
     environment:
       TRIZONE_AUTO_ADMINS: us-auto-admin:7000
       TRIZONE_LISTEN: 0.0.0.0:7100
-      TRIZONE_PEERS: eu-central-1=eu-replicator:7100
+      TRIZONE_PEERS: eu-central-1=eu-replicator:7100,ap-northeast-1=ap-replicator:7100
       TRIZONE_REGIONS_TOKEN: *token
     volumes: ["us-cluster:/cluster:ro"]
 
@@ -140,13 +150,63 @@ services:
     environment:
       TRIZONE_AUTO_ADMINS: eu-auto-admin:7000
       TRIZONE_LISTEN: 0.0.0.0:7100
-      TRIZONE_PEERS: us-east-1=us-replicator:7100
+      TRIZONE_PEERS: us-east-1=us-replicator:7100,ap-northeast-1=ap-replicator:7100
       TRIZONE_REGIONS_TOKEN: *token
     volumes: ["eu-cluster:/cluster:ro"]
+
+  ap-init:
+    <<: *init
+    command: [cluster, init, --keep, --admin, --file, /cluster/cluster.toml, --region, ap-northeast-1]
+    volumes: ["ap-cluster:/cluster"]
+  ap-auto-admin:
+    <<: *ap
+    hostname: ap-auto-admin
+    command: [autoadmin, --config, /cluster/cluster.toml]
+    environment: { TRIZONE_LISTEN: "ap-auto-admin:7000", TRIZONE_DATA: /data/auto-admin, TRIZONE_ARCHIVE: "file:///archive" }
+    volumes: ["ap-cluster:/cluster:ro", "ap-auto-admin:/data", "ap-archive:/archive"]
+  ap-node-a: &ap-node
+    <<: *ap
+    command: [storagenode, --config, /cluster/cluster.toml]
+    environment: { <<: *ap-environment, TRIZONE_ZONE: ap-northeast-1a, TRIZONE_NAME: ap-northeast-1a }
+    volumes: ["ap-cluster:/cluster:ro", "ap-zone-a:/data"]
+  ap-node-b:
+    <<: *ap-node
+    environment: { <<: *ap-environment, TRIZONE_ZONE: ap-northeast-1b, TRIZONE_NAME: ap-northeast-1b }
+    volumes: ["ap-cluster:/cluster:ro", "ap-zone-b:/data"]
+  ap-node-c:
+    <<: *ap-node
+    environment: { <<: *ap-environment, TRIZONE_ZONE: ap-northeast-1c, TRIZONE_NAME: ap-northeast-1c }
+    volumes: ["ap-cluster:/cluster:ro", "ap-zone-c:/data"]
+  ap-router:
+    <<: *ap
+    command: [router, --config, /cluster/cluster.toml]
+    environment:
+      TRIZONE_AUTO_ADMINS: ap-auto-admin:7000
+      TRIZONE_LISTEN: 0.0.0.0:8000
+      TRIZONE_REGIONS: *regions
+      TRIZONE_REPLICATORS: ap-replicator:7100
+      TRIZONE_AUTH: enforce
+      TRIZONE_CREDENTIALS_FILE: /cluster/admin.toml
+      TRIZONE_KEY_FILE: /cluster/access-keys.key
+      TRIZONE_ARCHIVE: file:///archive
+    ports: ["127.0.0.1:8003:8000"]
+    volumes: ["ap-cluster:/cluster:ro", "ap-archive:/archive"]
+  ap-replicator:
+    <<: *ap
+    hostname: ap-replicator
+    networks: [ap, regions]
+    command: [replicator, --config, /cluster/cluster.toml]
+    environment:
+      TRIZONE_AUTO_ADMINS: ap-auto-admin:7000
+      TRIZONE_LISTEN: 0.0.0.0:7100
+      TRIZONE_PEERS: us-east-1=us-replicator:7100,eu-central-1=eu-replicator:7100
+      TRIZONE_REGIONS_TOKEN: *token
+    volumes: ["ap-cluster:/cluster:ro"]
 
 networks:
   us: {}
   eu: {}
+  ap: {}
   regions: {}
 
 volumes:
@@ -162,3 +222,9 @@ volumes:
   eu-zone-a: {}
   eu-zone-b: {}
   eu-zone-c: {}
+  ap-cluster: {}
+  ap-archive: {}
+  ap-auto-admin: {}
+  ap-zone-a: {}
+  ap-zone-b: {}
+  ap-zone-c: {}

@@ -72,6 +72,25 @@ def test_two_regions_share_a_table(project: Project) -> None:
     assert eventually(lambda: _has(there, "from here") and _has(here, "from there"))
 
 
+@pytest.mark.parametrize("project", ["regions"], indirect=True)
+def test_three_regions_share_a_strongly_consistent_table(project: Project) -> None:
+    regions = {"us": "us-east-1", "eu": "eu-central-1", "ap": "ap-northeast-1"}
+    here, *others = (_client(project, f"{name}-router", 8001 + at, regions[name]) for at, name in enumerate(regions))
+    here.create_table(
+        TableName=TABLE,
+        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    here.get_waiter("table_exists").wait(TableName=TABLE, WaiterConfig={"Delay": 1})
+    updates = [{"Create": {"RegionName": regions[name]}} for name in ("eu", "ap")]
+    here.update_table(TableName=TABLE, MultiRegionConsistency="STRONG", ReplicaUpdates=updates)
+    for client in (here, *others):
+        client.get_waiter("table_exists").wait(TableName=TABLE, WaiterConfig={"Delay": 1})
+    here.put_item(TableName=TABLE, Item={"id": {"S": "from here"}})
+    assert [_has(client, "from here") for client in others] == [True, True]
+
+
 def _has(client: Any, name: str) -> bool:
     try:
         return "Item" in client.get_item(TableName=TABLE, Key={"id": {"S": name}}, ConsistentRead=True)

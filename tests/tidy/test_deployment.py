@@ -160,3 +160,15 @@ def test_generated_files_are_fresh(tool: str, made: str, tmp_path: Path) -> None
     fresh = tmp_path / "fresh"
     subprocess.run([sys.executable, ROOT / "tools" / tool, fresh], check=True)
     assert fresh.read_text() == (ROOT / made).read_text(), f"`make generated` brings {made} up to date"
+
+
+def test_each_of_the_three_regions_has_both_others_as_peers() -> None:
+    services = yaml.safe_load((ROOT / "deploy/compose.regions.yaml").read_text())["services"]
+    regions = {name[:2]: each["command"][-1] for name, each in services.items() if name.endswith("-init")}
+    assert len(set(regions.values())) == 3
+    for short in regions:
+        peers = {f"{region}={other}-replicator:7100" for other, region in regions.items() if other != short}
+        assert set(services[f"{short}-replicator"]["environment"]["TRIZONE_PEERS"].split(",")) == peers
+        assert set(services[f"{short}-router"]["environment"]["TRIZONE_REGIONS"].split(",")) == set(regions.values())
+    for name, service in services.items():
+        assert all(volume.startswith(name[:3]) for volume in service["volumes"])
