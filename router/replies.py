@@ -5,22 +5,21 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.cost import write_cost
+from trizone.cluster.requests.failures import failure as failure
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import CONFLICTS, ApiError
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import ThrottledError
 from trizone.dynamo.values import Item
 from trizone.router.consumed import body_of, collection_member, consumed_member
-from trizone.router.failures import failure as failure
 from trizone.router.plan import StalePlanError
 
 _RETURN_OPTIONS = frozenset({"ReturnValues", "ReturnConsumedCapacity", "ReturnItemCollectionMetrics"})
-_CONFLICTS = ("TransactionConflictException", "ReplicatedWriteConflictException")
 
 
 def retryable(error: ApiError) -> bool:
     """Whether a batch's member that met this error may come back as unprocessed, for the client to try again."""
-    if error.type in _CONFLICTS or isinstance(error, ThrottledError):
+    if error.type in CONFLICTS or isinstance(error, ThrottledError):
         return True
     return error.status >= 500 and not isinstance(error, StalePlanError)
 

@@ -7,12 +7,12 @@ from typing import Final
 
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import table_not_found, validation
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
-from trizone.router.failures import failure
 from trizone.router.tables.strong import NOT_EMPTY
 
 REPLAN_PAUSE_S: Final = 0.05

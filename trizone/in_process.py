@@ -365,6 +365,7 @@ class Cluster:
     async def _start_region(self, region: str, network: MemoryNetwork) -> Services:
         peers = tuple(f"{other}=replicator.{other}:7000" for other in self.regions if other != region)
         replicator = {"listen": f"replicator.{region}:7000", "peers": peers, "exchange_interval": EXCHANGE_S}
+        replicators = (replicator["listen"],) if peers else ()
         services = Services(
             region,
             self._stack.enter_context(temporary_folder()),
@@ -372,7 +373,11 @@ class Cluster:
             replicator if peers else None,
             auto_admins=self._auto_admins,
             credentials=self._credentials,
-            router_settings={**self._router_settings, "own_listen": self._addresses[region]},
+            router_settings={
+                **self._router_settings,
+                "own_listen": self._addresses[region],
+                "replicators": replicators,
+            },
             admin_settings=self._admin_settings,
             log_segment_bytes=LOG_SEGMENT_BYTES_MIN,  # allocating larger logs would take half of a start
             **self._node_settings,

@@ -9,6 +9,7 @@ import msgspec
 
 from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.table_tombstones import tombstone_of
 from trizone.cluster.catalog.topology import (
     CatalogTable,
     CatalogUpdate,
@@ -25,7 +26,6 @@ from trizone.cluster.key_range import KeyRange
 from trizone.dynamo.errors import limit_exceeded, resource_in_use, table_not_found, validation
 from trizone.dynamo.regions import readers_of
 from trizone.dynamo.table import Index, Table
-from trizone.dynamo.table_tombstones import tombstone_of
 
 TABLES_MAX = 2_500
 ADOPTED_ID_GAP = 1_000_000

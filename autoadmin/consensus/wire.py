@@ -10,8 +10,7 @@ from trizone.autoadmin.catalog.changes import CatalogChange, Counters
 from trizone.cluster.catalog import convert
 from trizone.cluster.wire import members_pb2, replication_pb2
 from trizone.replication.heartbeats import Beat
-from trizone.replication.membership import UNKNOWN, Membership
-from trizone.replication.messages import Append, AppendReply, Entry, HandOver, Message, VoteReply, VoteRequest
+from trizone.replication.messages import Append, AppendReply, HandOver, Message, VoteReply, VoteRequest
 
 PARTITION = 1
 """All that the members replicate is one log; the core's beats want a number for it."""
@@ -42,7 +41,7 @@ def put_message(frame: members_pb2.Frame, message: Message) -> None:
     """Encode a request into a frame: an append, a vote request or a hand-over."""
     match message:
         case Append():
-            frame.append.CopyFrom(_append_to_wire(message))
+            frame.append.CopyFrom(convert.append_to_wire(message))
         case VoteRequest():
             frame.vote_request.CopyFrom(convert.vote_request_to_wire(PARTITION, message))
         case HandOver():
@@ -55,7 +54,7 @@ def message_of(frame: members_pb2.Frame) -> Message | None:
     """Decode a frame's request, if it is for the core."""
     match frame.WhichOneof("content"):
         case "append":
-            return _append_from_wire(frame)
+            return convert.append_from_wire(frame.from_replica, frame.to_replica, frame.append)
         case "vote_request":
             return convert.vote_request_from_wire(frame.vote_request)
         case "hand_over":
@@ -89,33 +88,3 @@ def beat_to_wire(beat: Beat) -> replication_pb2.Beat:
 def beat_from_wire(message: replication_pb2.Beat) -> Beat:
     """A heartbeat."""
     return Beat(message.sequence, message.enrolled, message.commits)
-
-
-def _append_to_wire(message: Append) -> members_pb2.Append:
-    return members_pb2.Append(
-        epoch=message.epoch,
-        previous_position=message.previous_position,
-        previous_epoch=message.previous_epoch,
-        entries=[
-            members_pb2.Entry(epoch=entry.epoch, position=entry.position, payload=entry.payload, kind=entry.kind)
-            for entry in message.entries
-        ],
-        commit=message.commit,
-        lowest=message.lowest,
-        membership=message.membership.encode() if message.lowest else b"",
-    )
-
-
-def _append_from_wire(frame: members_pb2.Frame) -> Append:
-    append = frame.append
-    return Append(
-        frame.from_replica,
-        frame.to_replica,
-        append.epoch,
-        append.previous_position,
-        append.previous_epoch,
-        tuple(Entry(entry.epoch, entry.position, entry.payload, entry.kind) for entry in append.entries),
-        append.commit,
-        append.lowest,
-        Membership.decode(append.membership) if append.membership else UNKNOWN,
-    )

@@ -16,6 +16,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.key_range import SPLIT_IDS, Split
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.errors import resource_in_use, validation
+from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.keys import HASH_SIZE
 
 
@@ -65,6 +66,8 @@ def _requested_partition(topology: Topology, view: View, request: admin_pb2.Spli
     table = topology.live_table(request.table)
     if table is None:
         raise validation("The table was deleted")
+    if table.internal == JOURNALS:
+        raise validation("The table of journals stays in one partition, because each write to it is atomic")
     partitions = [each for each in topology.partitions_of(table.id) if request.partition in (0, each.id)]
     if not partitions:
         raise validation(f"{shown_name(topology, table)} has no active partition {request.partition}")

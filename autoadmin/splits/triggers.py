@@ -15,6 +15,7 @@ from trizone.cluster.catalog.throttling import is_throttled, policy_of
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
 from trizone.cluster.load import Load
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.keys import HASH_SIZE
 
 HOT_UTILIZATION = 0.6
@@ -54,7 +55,8 @@ class SplitTriggers:
                 break
             count = len(topology.partitions_of(partition.table)) + pending[partition.table]
             allowed = wanted.cause == "size" or count < settings.partitions_per_table_max
-            if not allowed or topology.live_table(partition.table) is None:
+            table = topology.live_table(partition.table)
+            if not allowed or table is None or table.internal == JOURNALS:
                 continue
             if partition.id not in chosen and self._is_ready(situation, partition):
                 chosen[partition.id] = wanted

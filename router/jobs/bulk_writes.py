@@ -10,14 +10,14 @@ import msgspec
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import REPLY_TRIMMED, ApiError
+from trizone.dynamo.errors import CONFLICTS, REPLY_TRIMMED, ApiError
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump, load
-from trizone.router.failures import failure
 from trizone.router.jobs.run import JobContext
 
 CALL_WRITES_MAX: Final = 100
@@ -124,7 +124,7 @@ def _unwritten(
         raise failure(reply)
     again = []
     for write, result in zip(group, reply.transact.results, strict=False):  # no results: all succeeded
-        if result.failure.type == "TransactionConflictException":
+        if result.failure.type in CONFLICTS:
             write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
             again.append(write)
         elif result.HasField("failure") and result.failure.message != REPLY_TRIMMED:

@@ -10,10 +10,10 @@ import msgspec
 
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
 from trizone.formats.export_lines import Records
-from trizone.router.failures import failure
 from trizone.router.jobs.run import JobContext
 
 PAGE_BYTES: Final = 256 << 10

@@ -21,6 +21,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
+from trizone.router.journal_calls import JournalCalls
 
 FRESH_SECONDS: Final = 60.0
 """A table's writes are forgotten this long after the last one, so that a stuck index does not delay reads for ever."""
@@ -69,14 +70,17 @@ class IndexWaitingExecutor(Executor):
             transport, catalog, clock, settings.cluster_id, request_time=settings.retry_seconds, silence=silence
         )
         self.index_waits = IndexReadGate(self, clock, settings)
+        self._journals = JournalCalls(transport, clock, settings, partial(Executor.submit, self))
 
     def submit(self, call: Call, done: Done) -> None:
-        """As `Executor.submit`; a read of a global index may be held back first."""
+        """As `Executor.submit`; a read of a global index may be held back first, and a journal takes part."""
         table = call.table
         if table.global_indexes:
             if self.index_waits.wait_seconds and BY_TYPE[type(call.operation)].writes_items:
                 done = partial(self.index_waits.record_write, call, done)
         elif table.index_of and not self._closed and self.index_waits.holds_back(call, done):
+            return
+        if table.journal is not None and not self._closed and self._journals.takes(call, done):
             return
         Executor.submit(self, call, done)
 
@@ -84,6 +88,7 @@ class IndexWaitingExecutor(Executor):
         """As `Executor.abandon`, including the reads that wait."""
         super().abandon()
         self.index_waits.release_all()
+        self._journals.close()
 
 
 class IndexReadGate:

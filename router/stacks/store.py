@@ -15,10 +15,10 @@ from typing import Final, TypeVar
 import msgspec
 
 from trizone.cluster.features import Feature
+from trizone.cluster.internal_rows import InternalRows
 from trizone.dynamo.errors import ApiError, limit_exceeded
 from trizone.dynamo.values import Item
 from trizone.router.context import RequestContext
-from trizone.router.internal_rows import InternalRows
 from trizone.router.stacks.model import LEASE_S, ChangeSet, Stack
 
 STACKS_MAX: Final = 500

@@ -11,12 +11,12 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.features import Feature
+from trizone.cluster.internal_rows import InternalRows
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.triggers.failures import Failure
 from trizone.dynamo.triggers.progress import MappingProgress
 from trizone.dynamo.values import Item
 from trizone.router.context import RequestContext
-from trizone.router.internal_rows import InternalRows
 
 PURPOSE: Final = "triggers"
 FAILURES_KEPT: Final = 1_000

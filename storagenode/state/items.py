@@ -149,6 +149,11 @@ class Items:
         pending = self._tombstones.get(key)
         return self._store.row(layout.tombstone_key(key)) if pending is None else pending[1]
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is no item, write in flight or mark."""
+        return not (self._store.applied().items or self._rows or self.marks)
+
     def is_marked(self, key: bytes) -> bool:
         """Whether a transaction holds the item."""
         return self.marks.current(key)[0] is not None

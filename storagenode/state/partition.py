@@ -32,6 +32,7 @@ from trizone.storagenode.state.row_agreement import RowSums, runs
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.state.transactions.finishing import finish
 from trizone.storagenode.state.transactions.tokens import Tokens
+from trizone.storagenode.state.writes import journal_writes
 from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, Repeat
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import (
@@ -111,6 +112,10 @@ class PartitionMachine:
                 return self._index_rows.decide(request.index_write, position)
             case "regional_write":
                 return self._regional.decide(request.regional_write, wall_ms, position)
+            case "evaluate":
+                return journal_writes.evaluate(self.items, request, self._applied_schema)
+        if self.schema is not None and self.schema.journal is not None:
+            return journal_writes.refuse_direct(request, first)
         return WriteRun(self.items, self._tokens, self.deduplication, request, wall_ms, position).decide(first)
 
     def expire(self, key: bytes, wall_ms: int, position: int) -> Propose | None:

@@ -6,6 +6,8 @@ therefore a duplicate, however late it arrives.
 
 Rows without a position come from a comparison of two regions. They are refused if they arrive late, because the
 tombstones that supersede them may have been deleted by then.
+
+Rows from a journal are in their final order already, so each is written, under this partition's own clock.
 """
 
 from __future__ import annotations
@@ -82,17 +84,21 @@ class Regional:
         table = self._items.schema
         if table is None or not table.region:
             return Answer(failure(internal("The table is not part of a global table here"), 0), 0)
+        if (write.life if write.from_journal else None) != (table.journal and table.journal.id):
+            return Answer(failure(internal("The table's consistency mode has changed"), 0), 0)
         source = SourcePartition(write.life, write.source)
         seen, after = (0, 0)
         if write.position:
             after, seen = self._in_flight.get(source) or (0, self.taken(source))
             if write.position <= seen:
                 return Answer(storage_pb2.WriteReply(taken=write.position), after)
-        if (error := _refusal(write, table, wall_ms)) is not None:
+        if not write.from_journal and (error := _refusal(write, table, wall_ms)) is not None:
             return Answer(failure(error, 0), 0)
-        outcome = self._resolve(
-            [row for row in write.rows if not write.position or row.position > seen], table, position
-        )
+        rows = [row for row in write.rows if not write.position or row.position > seen]
+        if write.from_journal:
+            outcome = _Outcome([self._write_ordered(row, table, wall_ms, position) for row in rows])
+        else:
+            outcome = self._resolve(rows, table, position)
         taken = write.position
         if outcome.waits_at:
             taken = max(seen, outcome.waits_at - 1)
@@ -124,17 +130,26 @@ class Regional:
     def _write(self, row: storage_pb2.RegionalRow, table: Table, position: int) -> RegionalRow:
         number = number_of(table, row.region)
         assert number is not None, "rows of unknown regions are refused"
-        old, _ = self._items.current(row.key)
-        gone = row.deleted
-        changed = Changed(None if gone else row.body, 0 if gone else row.size, b"")
+        (old, _), changed = self._items.current(row.key), _change(row)
         growth = self._items.charge_promised(row.key, old, changed)
         stored = self._items.put_in_flight(row.key, changed, growth, row.stamp, position, 0, number)
         self._items.observe_stamp(row.stamp)
         return RegionalRow(row.key, stored, old.size)
 
+    def _write_ordered(self, row: storage_pb2.RegionalRow, table: Table, wall_ms: int, position: int) -> RegionalRow:
+        (old, _), changed = self._items.current(row.key), _change(row)
+        if row.region != table.region:  # its own region has paid when it evaluated the write
+            self._items.charge_promised(row.key, old, changed)
+        stored = self._items.put_in_flight(row.key, changed, 0, self._items.next_stamp(wall_ms), position)
+        return RegionalRow(row.key, stored, old.size)
+
     def applied(self, positions: Mapping[SourcePartition, int]) -> None:
         """Record source positions that the store now holds."""
         self._taken.update(positions)
+
+
+def _change(row: storage_pb2.RegionalRow) -> Changed:
+    return Changed(None, 0, b"") if row.deleted else Changed(row.body, row.size, b"")
 
 
 def _refusal(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> ApiError | None:

@@ -25,7 +25,7 @@ MAY_IMPORT = {
     "router": {"dynamo", "cluster", "formats", "templates", *LIBRARIES, "httptools", "isal", "lark", "uvloop"},
     "storagenode": {*BASE, *LIBRARIES, "lmdb"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
-    "replicator": {"dynamo", "cluster", *LIBRARIES},
+    "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
         *("templates", "fastapi", "nicegui", "starlette", "uvicorn"),

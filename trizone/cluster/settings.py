@@ -328,7 +328,7 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     regions: tuple[Text, ...] = ()
     """The regions that global tables may have replicas in, this one included. Empty: there are no global tables."""
     replicators: tuple[Address, ...] = ()
-    """Addresses of this region's replicators. Only `trizone regions status` with this router's endpoint needs them."""
+    """Addresses of this region's replicators. Tables with strong consistency and `trizone regions status` need them."""
     region_archives: tuple[Annotated[str, Meta(pattern=REGION_ARCHIVE)], ...] = ()
     """The archives of other regions, each as region=URL, for restores from them. A shared archive needs no entry."""
     lambda_endpoint: Annotated[str, Meta(pattern=ENDPOINT)] = ""
@@ -347,7 +347,7 @@ class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fie
     name: Text = "replicator"
     """The name shown in status output and logs."""
     listen: Address = "127.0.0.1:0"
-    """The address for other regions' replicators."""
+    """The address for this region's routers and other regions' replicators."""
     auto_admins: tuple[Address, ...] = ()
     """Addresses of auto-admin's members."""
     seeds: tuple[Address, ...] = ()
@@ -362,6 +362,8 @@ class ReplicatorSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fie
     """How often tables are compared with those of other regions."""
     tombstone_seconds: Seconds = 300.0
     """How long a tombstone is kept after every region has the delete."""
+    journal_bytes_max: Bytes = 4 << 30
+    """The size of this region's journals above which a strong table that waits for a region refuses writes."""
 
 
 S = TypeVar("S", bound=Settings)

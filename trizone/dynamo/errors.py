@@ -127,6 +127,10 @@ def item_collection_too_large() -> ApiError:
     return ApiError("ItemCollectionSizeLimitExceededException", "Collection size exceeded.")
 
 
+CONFLICTS = ("TransactionConflictException", "ReplicatedWriteConflictException")
+"""The errors of a write that met another one of its item, and may be tried again."""
+
+
 def transaction_conflict() -> ApiError:
     """`TransactionConflictException`: a transaction in progress has locked the item."""
     return ApiError("TransactionConflictException", "Transaction is ongoing for the item")

@@ -11,12 +11,16 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Collection
+from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from trizone.dynamo.regions import PRESENT, next_since, with_entry
+from trizone.dynamo.regions import OWN, PRESENT, next_since, with_entry
 from trizone.dynamo.table import Journal, RegionReplica, Table
+
+JOURNALS: Final = "journals"
+"""The `Table.internal` of the table in which a region keeps its copies of all journals."""
 
 
 def with_journal(table: Table, journal_id: int, witness: str) -> Table:
@@ -32,13 +36,40 @@ def in_state(table: Table, state: Literal["STARTING", "ACTIVE", "ENDING", "FORCE
     return replace(table, journal=replace(table.journal, state=state))
 
 
+def with_news(table: Table, heard: Collection[Journal]) -> Table:
+    """The table after the other regions have told their view of its journal."""
+    journal = table.journal
+    if journal is None or journal.state not in ("CREATING", "STARTING"):
+        return table
+    voting = [each for each in heard if each.id == journal.id and each.voters]
+    if not voting:
+        return table
+    if len(voting) < len(journal.regions) - 1 and all(each.state == "STARTING" for each in voting):
+        return with_voters(table, voting[0].voters)
+    replicas = tuple(replace(each, state="ACTIVE") if each.state in PRESENT else each for each in table.replicas)
+    return replace(in_state(with_voters(table, voting[0].voters), "ACTIVE"), replicas=replicas)
+
+
+def with_voters(table: Table, voters: tuple[int, ...]) -> Table:
+    """The table once its journal's voters are known. They never change."""
+    if table.journal is None or table.journal.state != "CREATING":
+        return table
+    return replace(table, journal=replace(table.journal, state="STARTING", voters=voters))
+
+
 def without_journal(
-    table: Table, others: Literal["DELETING", "CUT_OFF", "CREATION_FAILED"], now_ms: int, failure: str = ""
+    table: Table, others: Literal["DELETING", "CREATION_FAILED"], now_ms: int, failure: str = ""
 ) -> Table:
     """The table as the only replica, open to direct writes. `others` is the new state of the other replicas."""
-    assert table.journal is not None
-    since = next_since(table, now_ms)
+    ended, since = table.journal, next_since(table, now_ms)
+    assert ended is not None
     for each in table.replicas:
         if each.region != table.region and each.state in PRESENT:
             table = with_entry(table, RegionReplica(each.region, 0, since, others, table.region))
-    return replace(table, journal=None, ended_journal=table.journal and replace(table.journal, failure=failure))
+    return replace(table, journal=None, ended_journal=replace(ended, failure=failure))
+
+
+def detached(table: Table, now_ms: int) -> Table:
+    """The table as a stranger to its other regions. If those return, neither side can delete the other's data."""
+    own = RegionReplica(table.region, OWN, next_since(table, now_ms), "ACTIVE", table.region)
+    return replace(table, journal=None, replicas=(own,), replica_requests={}, replica_answers={})

@@ -7,12 +7,15 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.records import RecordKind
 from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Table, encode_table
 
 ATTEMPTS_MAX: Final = 20
 PAUSE_SECONDS: Final = 0.05
+WITNESSES: Final = RecordKind("witness", Table)
+"""By journal id. The definition has only the journal, this region, and a name that no table can have: NAME/ID."""
 
 
 class RegionCatalog(CatalogClient):
@@ -34,6 +37,14 @@ class RegionCatalog(CatalogClient):
         topology = self._topology
         tables = [topology.table_named(name) for name in topology.table_names()]
         return [table for table in tables if table is not None and table.region]
+
+    def advertised(self) -> list[Table]:
+        """What the other regions hear of: the global tables, and the witnesses."""
+        return [*self.global_tables(), *WITNESSES.all(self._topology.records).values()]
+
+    def journals(self) -> dict[int, Table]:
+        """The tables and witnesses that have a journal, by its id."""
+        return {each.journal.id: each for each in self.advertised() if each.journal is not None}
 
 
 async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Table], Table]) -> Table | None:
@@ -57,3 +68,16 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
             continue
         return catalog.topology.table_named(name)
     raise unavailable(f"Table {name} was not updated, because other updates came first. Try again")
+
+
+async def change_journal(catalog: RegionCatalog, table: Table, change: Callable[[Table], Table]) -> None:
+    """Apply `change` to a table or witness, unless its journal has changed since `table` was read. Raises ApiError."""
+    assert table.journal is not None
+
+    def guarded(newest: Table) -> Table:
+        return change(newest) if newest.journal == table.journal else newest
+
+    if table.id:
+        await change_table(catalog, table.name, guarded)
+    else:
+        await catalog.changes.change_record(WITNESSES, str(table.journal.id), lambda each: each and guarded(each))

@@ -21,7 +21,7 @@ from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.regions import readers_of, replica_of
+from trizone.dynamo.regions import is_global, readers_of, replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.apply import NotInRegionError, named_table
 from trizone.replicator.peers import PeerError, PeerRegions
@@ -101,7 +101,7 @@ class Horizon:
 
     async def round(self) -> None:
         """Look at every table once."""
-        for table in self._catalog.global_tables():
+        for table in filter(is_global, self._catalog.global_tables()):
             try:
                 await self._round(table)
             except (ApiError, PeerError) as error:

@@ -35,6 +35,7 @@ from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.exchange import AdvertisedTables, ExchangeCache
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.shared_settings import with_answer, with_newer_settings, with_request_served
+from trizone.replicator.strong.founding import JournalFounding
 from trizone.replicator.tombstones import Tombstones
 
 LOST_SECONDS: Final = 60.0
@@ -53,7 +54,7 @@ class RegionMembership:
     """Reconciles this region's global tables.
 
     `items(table)`: the local item count. `filled(table, replica)`: whether the region's backfill is complete.
-    `cut_off(table, replica)`: whether the region fell too far behind.
+    `cut_off(table, replica)`: whether the region fell too far behind. `founding` starts and forgets journals.
     """
 
     def __init__(
@@ -66,7 +67,9 @@ class RegionMembership:
         items: Callable[[Table], Awaitable[int]],
         filled: Callable[[Table, RegionReplica], bool],
         cut_off: Callable[[Table, RegionReplica], bool],
+        founding: JournalFounding,
     ) -> None:
+        self._founding = founding
         self._region = region
         self._catalog = catalog
         self._peers = peers
@@ -108,6 +111,13 @@ class RegionMembership:
     async def join(self, request: regions_pb2.JoinRequest) -> regions_pb2.JoinReply:
         """Regions/Join."""
         told = decode_table(request.definition)
+        if told.journal is None or request.to_region != self._region:
+            return await self._join(request, told)
+        if told.journal.witness != self._region and (reply := await self._join(request, told)).error:
+            return reply
+        return await self._founding.join(told)
+
+    async def _join(self, request: regions_pb2.JoinRequest, told: Table) -> regions_pb2.JoinReply:
         entry = replica_of(told, self._region)
         if request.to_region != self._region or entry is None or entry.state not in PRESENT:
             return regions_pb2.JoinReply(refused=True, error=f"Region {self._region} is not asked to join")
@@ -163,9 +173,11 @@ class RegionMembership:
         await self._catalog.refresh()
         if not self._catalog.known:
             return
+        heard = {}
         for region in self._peers.regions:
             theirs = await self._exchange_with(region)
             if theirs is not None:
+                heard[region] = theirs
                 await self.tombstones.send(region)
             for table in self._catalog.global_tables():
                 try:
@@ -174,6 +186,7 @@ class RegionMembership:
                     _log.info("table %s: %s", table.name, error.message)
                 except PeerError as error:
                     _log.debug("table %s: %s", table.name, error)
+        await self._founding.round(heard, self.tombstones.pending)
         for table in self._catalog.global_tables():
             await self._leave(table)
         await self.tombstones.drop_delivered()
@@ -203,7 +216,7 @@ class RegionMembership:
         """This region's table definitions in wire form."""
         at = self._catalog.topology.at
         if self._told_at is None or self._told_at[0] != at:
-            self._told_at = (at, AdvertisedTables(self._catalog.global_tables()))
+            self._told_at = (at, AdvertisedTables(self._catalog.advertised()))
         return self._told_at[1]
 
     async def _take_over(self, region: str, theirs: Mapping[str, Table]) -> None:
@@ -226,7 +239,7 @@ class RegionMembership:
     async def _step(self, table: Table, region: str, theirs: Mapping[str, Table] | None) -> None:
         """The next step with one region of one table."""
         entry = replica_of(table, region)
-        if entry is None or table.status != "ACTIVE":
+        if entry is None or table.status != "ACTIVE" or (table.journal is not None and entry.state in PRESENT):
             return
         there = None if theirs is None else theirs.get(table.name)
         if there is not None and not is_same_table(table, there):
@@ -271,7 +284,8 @@ class RegionMembership:
     async def _leave(self, table: Table) -> None:
         """Delete the table here if this region was removed from it."""
         own = replica_of(table, self._region)
-        if own is None or own.state not in ("DELETING", "REMOVED") or table.status != "ACTIVE":
+        never_started = ("CREATION_FAILED",) if table.journal is not None and not table.journal.voters else ()
+        if own is None or own.state not in ("DELETING", "REMOVED", *never_started) or table.status != "ACTIVE":
             return
         record = self._catalog.topology.tables.get(table.id)
         if record is None or record.table.deleted_name:
@@ -317,6 +331,7 @@ def can_be_adopted(here: Table, told: Table) -> bool:
     own = replica_of(here, here.region) if here.region else None
     return (
         told.global_version == "2017.11.29"
+        and told.journal is None
         and (not here.region or (own is not None and own.state == "CUT_OFF"))
         and here.keys == told.keys
         and here.stream is not None

@@ -37,6 +37,10 @@ class PeerRegions:
         """All other regions, in order."""
         return sorted(self._addresses)
 
+    def addresses(self, region: str) -> list[str]:
+        """The region's replicators."""
+        return list(self._addresses.get(region, []))
+
     async def call(self, region: str, method: str, request: Message, kind: type[M], seconds: float = CALL_SECONDS) -> M:
         """Call one of the region's replicators, starting with the last one that answered. Raises PeerError."""
         addresses = self._addresses.get(region, [])

@@ -1,7 +1,7 @@
 """Assembles a replicator from its parts, with an injected clock, randomness and network.
 
 Replicators are stateless: partition leaders keep the cursors, and auto-admin keeps the membership. Any number may run
-or crash. For each link, the leader lets one replicator read while the others stand by.
+or crash. For each link, the leader lets one replicator read while the others stand by. One owns the region's journals.
 """
 
 from __future__ import annotations
@@ -33,6 +33,9 @@ from trizone.replicator.link import Link, LinkKey, wanted_links
 from trizone.replicator.membership import RegionMembership
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.status import TableLink
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.founding import JournalFounding
+from trizone.replicator.strong.host import JournalHost
 
 SCRUB_LOOK_SECONDS: Final = 5.0
 """Maximum interval between checks for a due comparison."""
@@ -63,6 +66,8 @@ class Replicator:
         self._comparer = Comparer(
             self.region, lambda: self.topology, self.requests, self.peers, asyncio.sleep, self._delivered
         )
+        context = JournalContext(settings, self.catalog, self.requests, clock, random)
+        self.journals = JournalHost(context, transport, self.peers)
         self.membership = RegionMembership(
             self.region,
             self.catalog,
@@ -71,6 +76,7 @@ class Replicator:
             items=self._items,
             filled=self._filled,
             cut_off=self._cut_off,
+            founding=JournalFounding(context, self.peers),
         )
         self.horizon = Horizon(
             self.region,
@@ -109,6 +115,7 @@ class Replicator:
     async def stop(self) -> None:
         """End all links and stop listening."""
         await self._tasks.stop()
+        await self.journals.stop()
         self._links.clear()
         server, self._server = self._server, None
         if server is not None:
@@ -119,6 +126,7 @@ class Replicator:
     async def _membership_round(self) -> None:
         await self.membership.round()
         self.update_links()
+        self.journals.wake()
 
     def update_links(self) -> None:
         """Start and stop links to match the catalog."""
@@ -212,7 +220,8 @@ class Replicator:
                 # The same for this region's routers, which have the join token but not the regions' token.
                 "Replicator/Status": partial(_serve, regions_pb2.StatusRequest, self._status),
                 "Regions/Compare": partial(_serve, regions_pb2.CompareRequest, self._compare_now),
-            }
+            },
+            streams={"Regions/Journal": self.journals.serve_region, "Replicator/Strong": self.journals.serve_router},
         )
 
     async def _status(self, request: regions_pb2.StatusRequest) -> regions_pb2.StatusReply:
@@ -222,6 +231,7 @@ class Replicator:
             region=self.region,
             replicator=self.settings.name,
             links=[link.to_wire(self.now()) for link in self.table_links()],
+            journals=self.journals.status(),
             peers=[
                 regions_pb2.PeerStatus(
                     region=region,
@@ -239,6 +249,8 @@ class Replicator:
         table = self.catalog.topology.table_named(request.table)
         if table is None or not table.region:
             return regions_pb2.CompareReply(error=f"There is no global table {request.table}")
+        if table.journal is not None:
+            return regions_pb2.CompareReply(error=f"{table.name} has strong consistency, so there is nothing to mend")
         return regions_pb2.CompareReply(
             comparisons=[await self._compare(table, replica.region) for replica in readers_of(table)]
         )

@@ -10,13 +10,13 @@ import logging
 from functools import partial
 from typing import Final
 
+from trizone.cluster.catalog.table_tombstones import with_tombstone
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table, decode_table, encode_table
-from trizone.dynamo.table_tombstones import with_tombstone
 from trizone.replicator.catalog import RegionCatalog, change_table
 from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
 

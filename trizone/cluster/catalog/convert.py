@@ -17,10 +17,11 @@ from trizone.cluster.catalog.topology import (
     ReplicaPlace,
 )
 from trizone.cluster.key_range import KeyRange, Split
-from trizone.cluster.wire import common_pb2, replication_pb2
+from trizone.cluster.wire import common_pb2, members_pb2, replication_pb2
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.dynamo.user import User, decode_user, encode_user
-from trizone.replication.messages import AppendReply, HandOver, VoteReply, VoteRequest
+from trizone.replication.membership import UNKNOWN, Membership
+from trizone.replication.messages import Append, AppendReply, Entry, HandOver, VoteReply, VoteRequest
 
 _MICROSECONDS = 1_000_000
 
@@ -197,6 +198,37 @@ def update_from_wire(update: common_pb2.CatalogUpdate) -> CatalogUpdate:
         removed_records=tuple(update.removed_records),
         feature_level=update.feature_level,
         required_level=update.required_level,
+    )
+
+
+def append_to_wire(message: Append) -> members_pb2.Append:
+    """A leader's entries, outside storage nodes."""
+    return members_pb2.Append(
+        epoch=message.epoch,
+        previous_position=message.previous_position,
+        previous_epoch=message.previous_epoch,
+        entries=[
+            members_pb2.Entry(epoch=entry.epoch, position=entry.position, payload=entry.payload, kind=entry.kind)
+            for entry in message.entries
+        ],
+        commit=message.commit,
+        lowest=message.lowest,
+        membership=message.membership.encode() if message.lowest else b"",
+    )
+
+
+def append_from_wire(sender: int, to: int, append: members_pb2.Append) -> Append:
+    """A leader's entries."""
+    return Append(
+        sender,
+        to,
+        append.epoch,
+        append.previous_position,
+        append.previous_epoch,
+        tuple(Entry(entry.epoch, entry.position, entry.payload, entry.kind) for entry in append.entries),
+        append.commit,
+        append.lowest,
+        Membership.decode(append.membership) if append.membership else UNKNOWN,
     )
 
 

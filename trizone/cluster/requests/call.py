@@ -33,6 +33,7 @@ NodeOperation: TypeAlias = (
     | storage_pb2.DropTombstones
     | storage_pb2.Digest
     | storage_pb2.ReadRange
+    | storage_pb2.Evaluate
 )
 
 

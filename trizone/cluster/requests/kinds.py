@@ -53,7 +53,7 @@ def _keys(operation: pb.Writes | pb.Batch | pb.Finish) -> Sequence[bytes]:
     return operation.keys[:]
 
 
-def _action_keys(operation: pb.Transact | pb.Prepare) -> Sequence[bytes]:
+def _action_keys(operation: pb.Transact | pb.Prepare | pb.Evaluate) -> Sequence[bytes]:
     return [operation_of(action).key for action in operation.actions[:]]
 
 
@@ -86,7 +86,7 @@ BY_TYPE: Final[dict[type, Kind]] = {
         _keys,
         writes_items=True,
         gathers=lambda writes: writes.atomic,  # a batch already carries many writes
-        shrinks=_only_deletes,
+        shrinks=lambda writes: writes.adds_no_items or _only_deletes(writes),
         is_bulk=lambda writes: writes.unmetered,  # imports and restores
     ),
     pb.Batch: Kind("batch", _keys, shrinks=lambda batch: not any(batch.items)),
@@ -96,7 +96,9 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.Finish: Kind("finish", _keys, writes_items=True, settles=True, gathers=_always, shrinks=_always),
     pb.Commits: Kind("commits", lambda group: _keys_of_all(group.commits[:]), settles=True, shrinks=_always),
     pb.IndexWrite: Kind("index_write", _row_keys),
-    pb.RegionalWrite: Kind("regional_write", _row_keys),
+    # The journal's copy is on this region's disks already, and deletes that free space may follow it.
+    pb.RegionalWrite: Kind("regional_write", _row_keys, shrinks=lambda write: write.from_journal),
+    pb.Evaluate: Kind("evaluate", _action_keys, shrinks=lambda of: all(each.HasField("delete") for each in of.actions)),
     pb.ReadChanges: Kind("read_changes", reads=True),
     pb.ReadRegion: Kind("read_region", reads=True),
     pb.DropTombstones: Kind("drop_tombstones", reads=True),

@@ -51,7 +51,7 @@ CALLERS: Mapping[str, frozenset[str]] = {
     "Faults/Watch": frozenset({ROUTER, STORAGE_NODE, REPLICATOR}),
     "Faults/Command": frozenset({ROUTER}),
     "Member/": frozenset({AUTO_ADMIN}),
-    "Replicator/Status": frozenset({ROUTER}),
+    "Replicator/": frozenset({ROUTER}),
     "Regions/Status": frozenset({OPERATOR}),
     "Regions/Compare": frozenset({OPERATOR}),
     "Regions/": frozenset({REPLICATOR}),

@@ -1,3 +1,5 @@
+from trizone.cluster.wire import members_pb2 as _members_pb2
+from trizone.cluster.wire import replication_pb2 as _replication_pb2
 from trizone.cluster.wire import storage_pb2 as _storage_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -60,12 +62,14 @@ class JoinRequest(_message.Message):
     def __init__(self, region: _Optional[str] = ..., to_region: _Optional[str] = ..., definition: _Optional[bytes] = ...) -> None: ...
 
 class JoinReply(_message.Message):
-    __slots__ = ("refused", "error")
+    __slots__ = ("refused", "error", "voter")
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    VOTER_FIELD_NUMBER: _ClassVar[int]
     refused: bool
     error: str
-    def __init__(self, refused: bool = ..., error: _Optional[str] = ...) -> None: ...
+    voter: int
+    def __init__(self, refused: bool = ..., error: _Optional[str] = ..., voter: _Optional[int] = ...) -> None: ...
 
 class TombstonesRequest(_message.Message):
     __slots__ = ("to_region", "definitions")
@@ -222,16 +226,46 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("region", "replicator", "links", "peers")
+    __slots__ = ("region", "replicator", "links", "peers", "journals")
     REGION_FIELD_NUMBER: _ClassVar[int]
     REPLICATOR_FIELD_NUMBER: _ClassVar[int]
     LINKS_FIELD_NUMBER: _ClassVar[int]
     PEERS_FIELD_NUMBER: _ClassVar[int]
+    JOURNALS_FIELD_NUMBER: _ClassVar[int]
     region: str
     replicator: str
     links: _containers.RepeatedCompositeFieldContainer[LinkStatus]
     peers: _containers.RepeatedCompositeFieldContainer[PeerStatus]
-    def __init__(self, region: _Optional[str] = ..., replicator: _Optional[str] = ..., links: _Optional[_Iterable[_Union[LinkStatus, _Mapping]]] = ..., peers: _Optional[_Iterable[_Union[PeerStatus, _Mapping]]] = ...) -> None: ...
+    journals: _containers.RepeatedCompositeFieldContainer[JournalStatus]
+    def __init__(self, region: _Optional[str] = ..., replicator: _Optional[str] = ..., links: _Optional[_Iterable[_Union[LinkStatus, _Mapping]]] = ..., peers: _Optional[_Iterable[_Union[PeerStatus, _Mapping]]] = ..., journals: _Optional[_Iterable[_Union[JournalStatus, _Mapping]]] = ...) -> None: ...
+
+class JournalStatus(_message.Message):
+    __slots__ = ("table", "state", "regions", "witness", "leader", "epoch", "kept", "unapplied", "silent", "trouble", "writes", "conflicts")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    REGIONS_FIELD_NUMBER: _ClassVar[int]
+    WITNESS_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    UNAPPLIED_FIELD_NUMBER: _ClassVar[int]
+    SILENT_FIELD_NUMBER: _ClassVar[int]
+    TROUBLE_FIELD_NUMBER: _ClassVar[int]
+    WRITES_FIELD_NUMBER: _ClassVar[int]
+    CONFLICTS_FIELD_NUMBER: _ClassVar[int]
+    table: str
+    state: str
+    regions: _containers.RepeatedScalarFieldContainer[str]
+    witness: str
+    leader: str
+    epoch: int
+    kept: int
+    unapplied: int
+    silent: _containers.RepeatedScalarFieldContainer[str]
+    trouble: str
+    writes: int
+    conflicts: int
+    def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ...) -> None: ...
 
 class LinkStatus(_message.Message):
     __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms")
@@ -302,3 +336,115 @@ class Comparison(_message.Message):
     mended_there: int
     error: str
     def __init__(self, region: _Optional[str] = ..., items_here: _Optional[int] = ..., items_there: _Optional[int] = ..., ranges: _Optional[int] = ..., differing: _Optional[int] = ..., mended_here: _Optional[int] = ..., mended_there: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+
+class JournalFrame(_message.Message):
+    __slots__ = ("messages",)
+    MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    messages: _containers.RepeatedCompositeFieldContainer[JournalMessage]
+    def __init__(self, messages: _Optional[_Iterable[_Union[JournalMessage, _Mapping]]] = ...) -> None: ...
+
+class JournalMessage(_message.Message):
+    __slots__ = ("journal", "from_voter", "to_voter", "generation", "append", "appended", "vote_request", "vote", "beat", "beat_reply", "submission")
+    JOURNAL_FIELD_NUMBER: _ClassVar[int]
+    FROM_VOTER_FIELD_NUMBER: _ClassVar[int]
+    TO_VOTER_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    APPEND_FIELD_NUMBER: _ClassVar[int]
+    APPENDED_FIELD_NUMBER: _ClassVar[int]
+    VOTE_REQUEST_FIELD_NUMBER: _ClassVar[int]
+    VOTE_FIELD_NUMBER: _ClassVar[int]
+    BEAT_FIELD_NUMBER: _ClassVar[int]
+    BEAT_REPLY_FIELD_NUMBER: _ClassVar[int]
+    SUBMISSION_FIELD_NUMBER: _ClassVar[int]
+    journal: int
+    from_voter: int
+    to_voter: int
+    generation: int
+    append: _members_pb2.Append
+    appended: _replication_pb2.Appended
+    vote_request: _replication_pb2.VoteRequest
+    vote: _replication_pb2.VoteReply
+    beat: JournalBeat
+    beat_reply: JournalBeatReply
+    submission: JournalEntry
+    def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ...) -> None: ...
+
+class JournalBeat(_message.Message):
+    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_BY_ALL_FIELD_NUMBER: _ClassVar[int]
+    SENT_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    commit: int
+    durable: int
+    applied_by_all: int
+    sent: float
+    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ...) -> None: ...
+
+class JournalBeatReply(_message.Message):
+    __slots__ = ("epoch", "sent", "follows", "applied")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    SENT_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    sent: float
+    follows: bool
+    applied: int
+    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ...) -> None: ...
+
+class JournalEntry(_message.Message):
+    __slots__ = ("id", "region", "base", "rows", "lost", "expired", "ends")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    REGION_FIELD_NUMBER: _ClassVar[int]
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    region: str
+    base: int
+    rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
+    lost: _containers.RepeatedScalarFieldContainer[int]
+    expired: _containers.RepeatedScalarFieldContainer[int]
+    ends: bool
+    def __init__(self, id: _Optional[int] = ..., region: _Optional[str] = ..., base: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., lost: _Optional[_Iterable[int]] = ..., expired: _Optional[_Iterable[int]] = ..., ends: bool = ...) -> None: ...
+
+class StrongRequests(_message.Message):
+    __slots__ = ("requests",)
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    requests: _containers.RepeatedCompositeFieldContainer[StrongRequest]
+    def __init__(self, requests: _Optional[_Iterable[_Union[StrongRequest, _Mapping]]] = ...) -> None: ...
+
+class StrongRequest(_message.Message):
+    __slots__ = ("id", "journal", "deadline_ms", "write", "unmetered", "brief")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    JOURNAL_FIELD_NUMBER: _ClassVar[int]
+    DEADLINE_MS_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    UNMETERED_FIELD_NUMBER: _ClassVar[int]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    journal: int
+    deadline_ms: int
+    write: _storage_pb2.Action
+    unmetered: bool
+    brief: bool
+    def __init__(self, id: _Optional[int] = ..., journal: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., write: _Optional[_Union[_storage_pb2.Action, _Mapping]] = ..., unmetered: bool = ..., brief: bool = ...) -> None: ...
+
+class StrongReplies(_message.Message):
+    __slots__ = ("replies",)
+    REPLIES_FIELD_NUMBER: _ClassVar[int]
+    replies: _containers.RepeatedCompositeFieldContainer[StrongReply]
+    def __init__(self, replies: _Optional[_Iterable[_Union[StrongReply, _Mapping]]] = ...) -> None: ...
+
+class StrongReply(_message.Message):
+    __slots__ = ("id", "result")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    result: _storage_pb2.ActionResult
+    def __init__(self, id: _Optional[int] = ..., result: _Optional[_Union[_storage_pb2.ActionResult, _Mapping]] = ...) -> None: ...

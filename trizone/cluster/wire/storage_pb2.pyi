@@ -47,7 +47,7 @@ class WriteGroup(_message.Message):
     def __init__(self, first_id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., operation_ids: _Optional[_Iterable[int]] = ..., request_ids: _Optional[_Iterable[str]] = ..., keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., updates: _Optional[_Iterable[_Union[Update, _Mapping]]] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range")
+    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range", "evaluate")
     ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -80,6 +80,7 @@ class Request(_message.Message):
     DROP_TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     READ_RANGE_FIELD_NUMBER: _ClassVar[int]
+    EVALUATE_FIELD_NUMBER: _ClassVar[int]
     id: int
     partition: int
     table: int
@@ -112,7 +113,8 @@ class Request(_message.Message):
     drop_tombstones: DropTombstones
     digest: Digest
     read_range: ReadRange
-    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ...) -> None: ...
+    evaluate: Evaluate
+    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ..., evaluate: _Optional[_Union[Evaluate, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("tree", "values", "return_old")
@@ -357,7 +359,7 @@ class Check(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ...) -> None: ...
 
 class Writes(_message.Message):
-    __slots__ = ("keys", "operation_ids", "items", "sizes", "actions", "atomic", "transaction", "payload", "unmetered")
+    __slots__ = ("keys", "operation_ids", "items", "sizes", "actions", "atomic", "transaction", "payload", "unmetered", "adds_no_items")
     KEYS_FIELD_NUMBER: _ClassVar[int]
     OPERATION_IDS_FIELD_NUMBER: _ClassVar[int]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
@@ -367,6 +369,7 @@ class Writes(_message.Message):
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     UNMETERED_FIELD_NUMBER: _ClassVar[int]
+    ADDS_NO_ITEMS_FIELD_NUMBER: _ClassVar[int]
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     operation_ids: _containers.RepeatedScalarFieldContainer[int]
     items: _containers.RepeatedScalarFieldContainer[bytes]
@@ -376,7 +379,16 @@ class Writes(_message.Message):
     transaction: bytes
     payload: bytes
     unmetered: bool
-    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., operation_ids: _Optional[_Iterable[int]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., atomic: bool = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., unmetered: bool = ...) -> None: ...
+    adds_no_items: bool
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., operation_ids: _Optional[_Iterable[int]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., atomic: bool = ..., transaction: _Optional[bytes] = ..., payload: _Optional[bytes] = ..., unmetered: bool = ..., adds_no_items: bool = ...) -> None: ...
+
+class Evaluate(_message.Message):
+    __slots__ = ("actions", "admitted")
+    ACTIONS_FIELD_NUMBER: _ClassVar[int]
+    ADMITTED_FIELD_NUMBER: _ClassVar[int]
+    actions: _containers.RepeatedCompositeFieldContainer[Action]
+    admitted: _containers.RepeatedScalarFieldContainer[bool]
+    def __init__(self, actions: _Optional[_Iterable[_Union[Action, _Mapping]]] = ..., admitted: _Optional[_Iterable[bool]] = ...) -> None: ...
 
 class Transact(_message.Message):
     __slots__ = ("actions", "transaction", "payload")
@@ -449,18 +461,20 @@ class TransactGet(_message.Message):
     def __init__(self, gets: _Optional[_Iterable[_Union[Get, _Mapping]]] = ..., versions_only: bool = ...) -> None: ...
 
 class RegionalWrite(_message.Message):
-    __slots__ = ("life", "source", "position", "rows", "read_ms")
+    __slots__ = ("life", "source", "position", "rows", "read_ms", "from_journal")
     LIFE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
+    FROM_JOURNAL_FIELD_NUMBER: _ClassVar[int]
     life: int
     source: int
     position: int
     rows: _containers.RepeatedCompositeFieldContainer[RegionalRow]
     read_ms: int
-    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ...) -> None: ...
+    from_journal: bool
+    def __init__(self, life: _Optional[int] = ..., source: _Optional[int] = ..., position: _Optional[int] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., read_ms: _Optional[int] = ..., from_journal: bool = ...) -> None: ...
 
 class RegionalRow(_message.Message):
     __slots__ = ("key", "body", "deleted", "size", "stamp", "region", "position")
@@ -797,7 +811,7 @@ class IndexStatistics(_message.Message):
     def __init__(self, items: _Optional[int] = ..., size: _Optional[int] = ...) -> None: ...
 
 class TransactReply(_message.Message):
-    __slots__ = ("results", "earlier", "sizes", "old_sizes", "new_sizes", "counts")
+    __slots__ = ("results", "earlier", "sizes", "old_sizes", "new_sizes", "counts", "rows", "occupied")
     class Earlier(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[TransactReply.Earlier]
@@ -814,13 +828,17 @@ class TransactReply(_message.Message):
     OLD_SIZES_FIELD_NUMBER: _ClassVar[int]
     NEW_SIZES_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    OCCUPIED_FIELD_NUMBER: _ClassVar[int]
     results: _containers.RepeatedCompositeFieldContainer[ActionResult]
     earlier: TransactReply.Earlier
     sizes: _containers.RepeatedScalarFieldContainer[int]
     old_sizes: _containers.RepeatedScalarFieldContainer[int]
     new_sizes: _containers.RepeatedScalarFieldContainer[int]
     counts: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ..., new_sizes: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
+    rows: _containers.RepeatedCompositeFieldContainer[RegionalRow]
+    occupied: bool
+    def __init__(self, results: _Optional[_Iterable[_Union[ActionResult, _Mapping]]] = ..., earlier: _Optional[_Union[TransactReply.Earlier, str]] = ..., sizes: _Optional[_Iterable[int]] = ..., old_sizes: _Optional[_Iterable[int]] = ..., new_sizes: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ..., rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., occupied: bool = ...) -> None: ...
 
 class ActionResult(_message.Message):
     __slots__ = ("write", "failure")

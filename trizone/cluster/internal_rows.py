@@ -1,32 +1,57 @@
-"""Access to the rows of an internal table that routers keep for themselves."""
+"""Access to the rows of an internal table, in which routers and replicators keep their own state."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any, Final, Literal
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, Literal, Protocol
 
 import orjson
 
+from trizone.cluster.clients.catalog import CatalogClient
 from trizone.cluster.features import NOT_UPGRADED, Feature
 from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.failures import failure
+from trizone.cluster.requests.writes import atomic_writes
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import item_size
-from trizone.dynamo.keys import prefix_end, row_key
+from trizone.dynamo.keys import next_key, prefix_end, row_key
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import Item, dump, load
-from trizone.router.context import RequestContext
-from trizone.router.replies import failure
 
 PAGE_BYTES: Final = 1 << 20
+_CONDITION_FAILED: Final = "ConditionalCheckFailedException"
+
+
+class RowContext(Protocol):
+    """The parts of a process that reach its region's tables."""
+
+    @property
+    def catalog(self) -> CatalogClient:
+        """The region's catalog."""
+
+    @property
+    def executor(self) -> Executor:
+        """Sends calls to partitions."""
+
+    @property
+    def clock(self) -> Clock:
+        """Dates a new table."""
+
+    @property
+    def random(self) -> RandomSource:
+        """Makes operation ids."""
 
 
 class InternalRows:
     """The rows whose partition key `attribute` is `group`, in the order of their names. All methods raise ApiError."""
 
     def __init__(
-        self, context: RequestContext, purpose: Literal["triggers", "stacks"], attribute: str, group: str
+        self, context: RowContext, purpose: Literal["triggers", "stacks", "journals"], attribute: str, group: str
     ) -> None:
         self._context, self._purpose = context, purpose
         self._keys = KeySchema(hash=(attribute,), range=("name",))
@@ -65,9 +90,30 @@ class InternalRows:
         names: dict[str, str] | None = None,
     ) -> bool:
         """False if the condition does not hold."""
-        item = {**self._group, "name": {"S": name}, **fields}
-        put = storage_pb2.Put(key=self._key(name), item=dump(dict(sorted(item.items()))), size=item_size(item))
-        return await self._write(put, condition, values, names)
+        return await self._write(self._put(name, fields), condition, values, names)
+
+    async def write_all(
+        self, rows: Mapping[str, Item | None], condition: storage_pb2.Condition, *, adds_no_items: bool
+    ) -> bool:
+        """Put these rows or, for None, delete them, atomically. They must be in one partition.
+
+        False if the `condition` does not hold for the first, which is a put.
+        """
+        actions = [
+            storage_pb2.Action(delete=storage_pb2.Delete(key=self._key(name)))
+            if fields is None
+            else storage_pb2.Action(put=self._put(name, fields))
+            for name, fields in rows.items()
+        ]
+        actions[0].put.condition.CopyFrom(condition)
+        writes = atomic_writes(actions, b"", b"")
+        writes.adds_no_items = adds_no_items
+        for result in (await self._call(writes, writes.keys[0])).transact.results:
+            if result.failure.type == _CONDITION_FAILED:
+                return False
+            if result.HasField("failure"):
+                raise failure(result)
+        return True
 
     async def delete(self, name: str, condition: str = "", values: Item | None = None) -> bool:
         """False if the condition does not hold."""
@@ -99,6 +145,17 @@ class InternalRows:
                 break
         return found
 
+    async def page(self, first: str, last: str) -> list[Item]:
+        """About `PAGE_BYTES` of the rows from the name `first` to `last`, which must be in one partition."""
+        start = self._key(first)
+        query = storage_pb2.Query(start=start, end=next_key(self._key(last)), max_bytes=PAGE_BYTES, consistent=True)
+        items: list[Item] = orjson.loads(b"[%b]" % (await self._call(query, start)).query.items)
+        return items
+
+    def _put(self, name: str, fields: Item) -> storage_pb2.Put:
+        item = {**self._group, "name": {"S": name}, **fields}
+        return storage_pb2.Put(key=self._key(name), item=dump(dict(sorted(item.items()))), size=item_size(item))
+
     async def _write(
         self,
         write: storage_pb2.Put | storage_pb2.Delete,
@@ -107,9 +164,8 @@ class InternalRows:
         names: dict[str, str] | None,
     ) -> bool:
         if condition:
-            compiled = compile_expressions(condition=condition, names=names, values=values)
-            write.condition.tree, write.condition.values = compiled.encoded_condition, orjson.dumps(compiled.values)
-        return not (await self._call(write, expected="ConditionalCheckFailedException")).HasField("failure")
+            write.condition.CopyFrom(condition_of(condition, values, names))
+        return not (await self._call(write, expected=_CONDITION_FAILED)).HasField("failure")
 
     async def _call(self, operation: Any, key: bytes = b"", expected: str | None = None) -> storage_pb2.Reply:
         await self.has_table()
@@ -119,7 +175,7 @@ class InternalRows:
         return reply
 
     def _to_call(self, operation: Any, key: bytes = b"") -> Call:
-        is_write = isinstance(operation, storage_pb2.Put | storage_pb2.Delete)
+        is_write = isinstance(operation, storage_pb2.Put | storage_pb2.Delete | storage_pb2.Writes)
         operation_id = (int.from_bytes(self._context.random.bytes(8), "big") or 1) if is_write else 0
         return Call(self._table(), key or operation.key, operation, operation_id)
 
@@ -130,3 +186,9 @@ class InternalRows:
 
     def _key(self, name: str) -> bytes:
         return row_key(self._keys, self._types, {**self._group, "name": {"S": name}})
+
+
+def condition_of(condition: str, values: Item | None, names: dict[str, str] | None = None) -> storage_pb2.Condition:
+    """A condition expression as storage nodes take it."""
+    compiled = compile_expressions(condition=condition, names=names, values=values)
+    return storage_pb2.Condition(tree=compiled.encoded_condition, values=orjson.dumps(compiled.values))

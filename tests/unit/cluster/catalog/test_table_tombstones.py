@@ -9,9 +9,9 @@ from trizone.autoadmin.catalog.changes import CatalogChange, with_active_tables,
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.conflict import Conflict
+from trizone.cluster.catalog.table_tombstones import tombstone_of, with_tombstone
 from trizone.dynamo.regions import joined, made_global, with_entries, with_entry
 from trizone.dynamo.table import RegionReplica, Table
-from trizone.dynamo.table_tombstones import tombstone_of, with_tombstone
 
 
 def pair(table_id: str, since: int) -> tuple[Table, Table]:

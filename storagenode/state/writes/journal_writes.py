@@ -1,0 +1,47 @@
+"""Writes to a table with a journal. Its partitions only evaluate them, and later get the outcome from the journal."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.cluster.requests.writes import operation_of
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import unavailable, validation
+from trizone.dynamo.table import Table
+from trizone.storagenode.state.items import Items
+from trizone.storagenode.state.writes.decisions import Answer, failure
+from trizone.storagenode.state.writes.evaluation import Changed
+
+REPLY_BYTES: Final = 512 << 10
+"""An evaluation ends with the write that brings the items it has read and made to this size."""
+
+
+def evaluate(items: Items, request: storage_pb2.Request, applied_schema: Table | None) -> Answer:
+    """What the writes would do. Raises CorruptItem."""
+    reply, size = storage_pb2.TransactReply(), 0
+    if not request.evaluate.actions:
+        if applied_schema is None or applied_schema.journal is None:  # the next leader might take a direct write
+            return Answer(failure(unavailable("The partition does not refuse direct writes yet"), 0), 0)
+        reply.occupied = not items.is_empty
+    for action, admitted in zip(request.evaluate.actions, request.evaluate.admitted, strict=True):
+        write, row = items.evaluate(operation_of(action), request.brief), reply.rows.add()
+        throttled = None if admitted else items.meter.admit([write])
+        result = throttled or write.result()
+        if isinstance(result, storage_pb2.Failure):
+            reply.results.add(failure=result)
+            if not (admitted or throttled):
+                items.meter.count_failure(result.type)
+        else:
+            reply.results.add(write=result)
+            if isinstance(changed := write.outcome, Changed):
+                row.key, row.size, row.deleted = write.key, changed.size, changed.body is None
+                row.body = changed.body or b""
+        if (size := size + len(write.old.stored or b"") + len(row.body)) >= REPLY_BYTES:
+            break
+    return Answer(reply, 0)
+
+
+def refuse_direct(request: storage_pb2.Request, first: int) -> Answer:
+    """The answer to a request's calls from index `first` on, which have bypassed the journal."""
+    error = validation("A table with strong consistency across regions takes writes only through its journal")
+    return Answer(failure(error, 0), 0, calls=max(1, request.count - first))

@@ -1,0 +1,50 @@
+"""The rule by which a journal's leader admits writes. Pure.
+
+A row is admitted only if no entry after its submission's base, committed or not, has its key. So every write was
+computed from the journal's previous value. A row that was refused once is refused in every later entry too, and one
+that was admitted conflicts with its own copy. A submission may therefore be sent any number of times.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from trizone.cluster.wire import regions_pb2
+
+KEY_BYTES_MAX: Final = 2 << 20
+"""About how much memory the keys of recent writes may take."""
+KEY_OVERHEAD: Final = 100
+
+
+class JournalAdmission:
+    """The keys written in one epoch, whose first entry is at `opened`."""
+
+    def __init__(self, opened: int) -> None:
+        self._known_after = opened  # what earlier entries wrote is unknown
+        self._written: OrderedDict[bytes, tuple[int, str]] = OrderedDict()
+        self._bytes = 0
+
+    def entry_of(self, submission: regions_pb2.JournalEntry, position: int) -> bytes:
+        """The payload to append at `position`."""
+        region, base = submission.region, submission.base
+        entry = regions_pb2.JournalEntry(id=submission.id, region=region, ends=submission.ends)
+        for index, row in enumerate(submission.rows):
+            last, writer = self._written.get(row.key, (0, region))
+            if last <= base and self._known_after <= base:
+                entry.rows.append(row)
+                self._record(row.key, position, region)
+            else:
+                (entry.lost if last > base and writer != region else entry.expired).append(index)
+        self._forget()
+        return entry.SerializeToString()
+
+    def _record(self, key: bytes, position: int, region: str) -> None:
+        if self._written.pop(key, None) is None:
+            self._bytes += len(key) + KEY_OVERHEAD
+        self._written[key] = (position, region)
+
+    def _forget(self) -> None:
+        while self._bytes > KEY_BYTES_MAX:
+            key, (self._known_after, _) = self._written.popitem(last=False)
+            self._bytes -= len(key) + KEY_OVERHEAD

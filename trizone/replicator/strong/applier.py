@@ -1,0 +1,121 @@
+"""Applies a journal's committed entries to this region's table, in order and one batch at a time.
+
+Each partition remembers the last position that it took, so a batch may be repeated, also by a deposed owner.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.failures import failure
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.table import Table
+from trizone.replication.messages import Entry
+from trizone.replicator.apply import NotInRegionError, by_partition
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.log import JournalLog
+
+BATCH_BYTES: Final = 1 << 20
+CACHE_BYTES: Final = 8 << 20
+ENTRY_OVERHEAD: Final = 200
+PAUSE_SECONDS: Final = 0.2
+
+
+class JournalApplier:
+    """`table` has the id 0 in a witness, which writes nothing. `applied` is called with each entry's content."""
+
+    def __init__(
+        self,
+        context: JournalContext,
+        table: Table,
+        log: JournalLog,
+        applied: Callable[[regions_pb2.JournalEntry], None],
+    ) -> None:
+        self.trouble = ""
+        """Why the last attempt failed."""
+        self._context, self._table, self._log, self._applied = context, table, log, applied
+        self._cache: deque[Entry] = deque()  # the latest committed entries
+        self._cached_bytes = 0
+        self._wanted = asyncio.Event()
+
+    def committed(self, entries: Sequence[Entry]) -> None:
+        """The next committed entries."""
+        self._cache += entries
+        self._cached_bytes += sum(map(_size, entries))
+        while self._cached_bytes > CACHE_BYTES:
+            self._cached_bytes -= _size(self._cache.popleft())
+        self._wanted.set()
+
+    async def run(self) -> str:
+        """Apply until the entry that dissolves the table, and return the survivor. Raises ApiError."""
+        while not (survivor := await self.apply_to(self._log.commit)):
+            await self._wanted.wait()
+            self._wanted.clear()
+        return survivor
+
+    async def apply_to(self, last: int) -> str:
+        """Apply up to a position. Stops before an entry that dissolves the table, and returns its survivor."""
+        log = self._log
+        while log.applied < last:
+            entries = self._from_cache() or await log.store.read(log.applied + 1, last)
+            contents = [regions_pb2.JournalEntry.FromString(entry.payload) for entry in entries]
+            count = next((index for index, content in enumerate(contents) if content.ends), len(contents))
+            rows = []
+            for position, content in enumerate(contents[:count], log.applied + 1):
+                for row in content.rows:
+                    row.position, row.region = position, content.region
+                    rows.append(row)
+            while rows and self._table.id:
+                if await self._write(rows, log.applied + count):
+                    break
+                await asyncio.sleep(PAUSE_SECONDS)
+            log.applied += count
+            for content in contents[:count]:
+                self._applied(content)
+            if count < len(contents):
+                return contents[count].region
+        return ""
+
+    def _from_cache(self) -> list[Entry]:
+        entries: list[Entry] = []
+        size, wanted = 0, self._log.applied + 1
+        while self._cache and self._cache[0].position <= wanted + len(entries) and size < BATCH_BYTES:
+            self._cached_bytes -= _size(entry := self._cache.popleft())
+            if entry.position >= wanted:
+                entries.append(entry)
+                size += _size(entry)
+        return entries
+
+    async def _write(self, rows: list[storage_pb2.RegionalRow], position: int) -> bool:
+        context, journal = self._context, self._log.store.head.journal
+        table = context.newest(self._table)
+        try:
+            calls = [
+                Call(
+                    table,
+                    some[0].key,
+                    storage_pb2.RegionalWrite(life=journal, position=position, rows=some, from_journal=True),
+                )
+                for some in by_partition(context.executor.topology, table, rows)
+            ]
+            for result in await context.executor.call_all(calls):
+                if isinstance(result, ApiError):
+                    raise result
+                if result.HasField("failure"):
+                    raise failure(result)
+        except (StalePlanError, NotInRegionError):
+            return False
+        except ApiError as error:
+            self.trouble = f"the table takes no writes: {error.message}"
+            return False
+        self.trouble = ""
+        return True
+
+
+def _size(entry: Entry) -> int:
+    return len(entry.payload) + ENTRY_OVERHEAD

@@ -1,0 +1,39 @@
+"""What the parts of a journal need of their replicator."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+
+from trizone.cluster.internal_rows import InternalRows
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.settings import ReplicatorSettings
+from trizone.dynamo.journals import JOURNALS
+from trizone.dynamo.table import Table
+from trizone.replicator.catalog import RegionCatalog
+
+
+@dataclass(frozen=True)
+class JournalContext:
+    """The replicator's settings, its region's catalog and tables, and its clock and randomness."""
+
+    settings: ReplicatorSettings
+    catalog: RegionCatalog
+    executor: Executor
+    clock: Clock
+    random: RandomSource
+
+    @cached_property
+    def rows(self) -> InternalRows:
+        """The region's table of journals."""
+        return InternalRows(self, JOURNALS, "group", JOURNALS)
+
+    def new_id(self) -> int:
+        """A random id above zero."""
+        return self.random.below((1 << 63) - 1) + 1
+
+    def newest(self, table: Table) -> Table:
+        """The newest definition of a table, or the given one if the table is gone."""
+        return self.catalog.topology.table(table.id) or table

@@ -1,0 +1,225 @@
+"""Runs all journals of a region while this replicator owns them, and serves their streams.
+
+Without a journal in the catalog it does nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from trizone.cluster.net.owner_stream import BatchedStream, OwnerStream
+from trizone.cluster.net.transport import Stream, Transport
+from trizone.cluster.requests.call import Call
+from trizone.cluster.requests.failures import failed
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import ApiError, overloaded
+from trizone.dynamo.journals import JOURNALS
+from trizone.replicator.peers import PeerRegions
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.journal import DISSOLVED, OwnedJournal
+from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
+from trizone.replicator.strong.store import delete_orphans
+from trizone.replicator.strong.voter import TIMING
+from trizone.replicator.strong.writer import StrongCall
+
+METHOD: Final = "Regions/Journal"
+CALL_BYTES_MAX: Final = 128 << 20
+CALL_OVERHEAD: Final = 2 << 10
+SIZE_SECONDS: Final = 2.0
+FULL: Final = "The table's journal has reached journal_bytes_max, because one of its regions does not apply it"
+
+_log = logging.getLogger(__name__)
+
+
+class JournalHost:
+    """The replicator calls `wake` after it has refreshed the catalog."""
+
+    def __init__(self, context: JournalContext, transport: Transport, peers: PeerRegions) -> None:
+        self._context, self._transport, self._peers = context, transport, peers
+        self._ownership = JournalOwnership(context)
+        self._tasks = Tasks()
+        self._running: asyncio.Task[None] | None = None
+        self._sweeping: asyncio.Task[None] | None = None
+        self._swept: frozenset[int] | None = None
+        self._term: _OwnerTerm | None = None
+
+    def wake(self) -> None:
+        """Start to compete for the journals if there are any, and delete the copies of those that are gone."""
+        catalog = self._context.catalog
+        if catalog.topology.internal_table(JOURNALS) is None:
+            return
+        journals = frozenset(catalog.journals())
+        if journals and (self._running is None or self._running.done()):
+            self._running = self._tasks.restarting("journals", self._run)
+        if self._swept is not None and self._swept <= journals:
+            self._swept = journals
+        elif self._sweeping is None or self._sweeping.done():
+            self._sweeping = self._tasks.restarting("journal_sweep", partial(self._sweep, journals))
+
+    async def stop(self) -> None:
+        """End all journals."""
+        await self._tasks.stop()
+
+    def status(self) -> list[regions_pb2.JournalStatus]:
+        """The journals that this replicator owns."""
+        return [] if self._term is None else self._term.status()
+
+    async def serve_region(self, stream: Stream) -> None:
+        """Regions/Journal."""
+        if (term := self._term) is not None:
+            await term.serve(stream, term.receive_frame)
+
+    async def serve_router(self, stream: Stream) -> None:
+        """Replicator/Strong."""
+        if (term := self._term) is not None:
+            await term.serve(stream, term.receive_requests)
+
+    async def _sweep(self, journals: frozenset[int]) -> None:
+        with suppress(ApiError):
+            await delete_orphans(self._context)
+            self._swept = journals
+
+    async def _run(self) -> None:
+        while self._context.catalog.journals():
+            try:
+                await self._ownership.acquire()
+                await self._own()
+            except ApiError as error:
+                _log.info("the region's journals cannot be reached: %s", error.message)
+                await asyncio.sleep(RENEW_SECONDS)
+
+    async def _own(self) -> None:
+        _log.info("this replicator owns the region's journals")
+        term = self._term = _OwnerTerm(self._context, self._transport, self._peers)
+        try:
+            while await self._ownership.renew() and term.journals:
+                pass
+        finally:
+            self._term = None
+            await term.stop()
+
+
+class _OwnerTerm:
+    """The journals and streams of one period of ownership."""
+
+    def __init__(self, context: JournalContext, transport: Transport, peers: PeerRegions) -> None:
+        self.journals: dict[int, OwnedJournal] = {}
+        self._context, self._transport, self._peers = context, transport, peers
+        self._tasks = Tasks()
+        self._running: dict[int, asyncio.Task[None]] = {}
+        self._catalog_at = (0, 0)
+        self._links: dict[str, OwnerStream] = {}
+        self._streams: dict[BatchedStream, None] = {}
+        self._unknown: list[StrongCall] = []
+        self._call_bytes = 0
+        self._is_full = False
+        self._follow_catalog()
+        self._tasks.repeating("journal_beats", self._tick, lambda: TIMING.beat)
+        self._tasks.repeating("journal_size", self._measure, lambda: SIZE_SECONDS)
+
+    def status(self) -> list[regions_pb2.JournalStatus]:
+        found = []
+        for journal in self.journals.values():
+            found.append(status := journal.status())
+            status.trouble = status.trouble or (FULL if self._is_full and journal.is_held_back else "")
+        return found
+
+    async def stop(self) -> None:
+        try:
+            await self._tasks.stop()
+            await asyncio.sleep(0)  # the last answers leave
+        finally:
+            for stream in list(self._streams):
+                stream.close()
+
+    async def serve(self, stream: Stream, receive: Callable[[BatchedStream, bytes], None]) -> None:
+        batched = BatchedStream(stream)
+        self._streams[batched] = None
+        try:
+            await batched.serve(partial(receive, batched))
+        finally:
+            del self._streams[batched]
+
+    def receive_frame(self, _: BatchedStream, frame: bytes) -> None:
+        for message in regions_pb2.JournalFrame.FromString(frame).messages:
+            if (journal := self.journals.get(message.journal)) is not None:
+                journal.receive(message)
+
+    def receive_requests(self, stream: BatchedStream, message: bytes) -> None:
+        now = self._context.clock.boottime()
+        for request in regions_pb2.StrongRequests.FromString(message).requests:
+            size = request.ByteSize() + CALL_OVERHEAD
+            self._call_bytes += size
+            call = StrongCall(
+                request, now + request.deadline_ms / 1000, partial(self._answer, stream, request.id, size)
+            )
+            if self._call_bytes > CALL_BYTES_MAX:
+                call.end(failed(overloaded(may_have_written=False)))
+            elif request.journal in self.journals:
+                self._start(call)
+            else:
+                if not self._unknown:
+                    self._tasks.restarting("journal_lookup", self._look_up)
+                self._unknown.append(call)
+
+    def _start(self, call: StrongCall) -> None:
+        if (journal := self.journals.get(call.request.journal)) is None or not journal.table.id:
+            call.give_up(DISSOLVED)
+        elif self._is_full and journal.is_held_back and call.request.HasField("write"):
+            call.give_up(FULL)
+        else:
+            journal.add(call)
+
+    def _answer(self, stream: BatchedStream, id_: int, size: int, result: storage_pb2.ActionResult) -> None:
+        self._call_bytes -= size
+        stream.send(regions_pb2.StrongReplies(replies=[{"id": id_, "result": result}]).SerializeToString())
+
+    async def _look_up(self) -> None:
+        """The router's catalog may be newer."""
+        calls, self._unknown = self._unknown, []
+        await self._context.catalog.refresh()
+        self._follow_catalog()
+        for call in calls:
+            self._start(call)
+
+    def _send(self, region: str, message: regions_pb2.JournalMessage) -> None:
+        if (owner := self._links[region].owner) is not None:
+            owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
+
+    def _follow_catalog(self) -> None:
+        catalog = self._context.catalog
+        if catalog.topology.at == self._catalog_at:
+            return
+        self._catalog_at, tables = catalog.topology.at, catalog.journals()
+        for id_ in [id_ for id_ in self.journals if id_ not in tables]:
+            del self.journals[id_]
+            self._running.pop(id_).cancel()
+        for id_, table in tables.items():
+            if id_ not in self.journals:
+                self.journals[id_] = OwnedJournal(self._context, table, self._send)
+                self._running[id_] = self._tasks.restarting("journal", self.journals[id_].run)
+            self.journals[id_].table = table
+            for region in self.journals[id_].journal.regions:
+                if region not in self._links and region != table.region:
+                    link = self._links[region] = OwnerStream(self._transport, self._peers.addresses(region), METHOD)
+                    self._tasks.restarting("journal_link", link.run)
+
+    async def _tick(self) -> None:
+        self._follow_catalog()
+        for journal in self.journals.values():
+            journal.tick()
+
+    async def _measure(self) -> None:
+        context = self._context
+        table = context.catalog.topology.internal_table(JOURNALS)
+        if table is not None and any(journal.is_held_back for journal in self.journals.values()):
+            (partition,) = context.catalog.topology.partitions_of(table.id)
+            with suppress(ApiError):
+                reply = await context.executor.call(Call.to(partition, table, storage_pb2.Statistics(current=True)))
+                self._is_full = reply.statistics.size > context.settings.journal_bytes_max

@@ -1,0 +1,250 @@
+"""Runs one journal in the replicator that owns it: claims the copy, runs its parts, and starts over on failure."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, TypeAlias
+
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.journals import detached, without_journal
+from trizone.dynamo.table import Journal, Table
+from trizone.replication.messages import Entry
+from trizone.replicator.catalog import change_journal
+from trizone.replicator.strong.applier import JournalApplier
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.log import JournalLog
+from trizone.replicator.strong.store import JournalStore
+from trizone.replicator.strong.voter import JournalVoter
+from trizone.replicator.strong.writer import JournalWriter, StrongCall
+
+PAUSE_SECONDS: Final = 0.5
+CUT_OFF_SECONDS: Final = 10.0
+"""Without a leader for this long, calls fail at once."""
+HELD_BACK_SECONDS: Final = 10.0
+"""A journal that could not be trimmed for this long is waiting for a region."""
+CUT_OFF: Final = "This region cannot reach another region of the table, so it serves only eventually consistent reads"
+DISSOLVED: Final = "The table's strong consistency across regions has ended"
+LOST: Final = "This region has lost its copy of the table's journal: dissolve the table from another region"
+
+SendToRegion: TypeAlias = Callable[[str, regions_pb2.JournalMessage], None]
+_log = logging.getLogger(__name__)
+
+
+class OpenJournal:
+    """One generation of a journal: its voter, applier and writer."""
+
+    def __init__(
+        self,
+        context: JournalContext,
+        table: Table,
+        store: JournalStore,
+        send: SendToRegion,
+    ) -> None:
+        assert table.journal is not None
+        self.survivor = ""
+        self.error: Exception | None = None
+        self._tasks = Tasks()
+        self.log = JournalLog(store)
+        self.voter = JournalVoter(context, table.journal, self.log, self)
+        self.writer = JournalWriter(context, table, self.log, self.voter.submit)
+        self.applier = JournalApplier(context, table, self.log, self.writer.applied)
+        self._send: SendToRegion | None = send
+        self.run(self.writer.run)
+        self.run(self._apply)
+
+    def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
+        """As `VoterHost.send`."""
+        if self._send is not None:
+            self._send(region, message)
+
+    def committed(self, entries: Sequence[Entry]) -> None:
+        """As `VoterHost.committed`."""
+        self.applier.committed(entries)
+        for entry in entries:
+            self.writer.committed(regions_pb2.JournalEntry.FromString(entry.payload))
+
+    def leader_changed(self) -> None:
+        """As `VoterHost.leader_changed`."""
+        self.writer.resend(0)
+
+    def run(self, work: Callable[[], Awaitable[None]]) -> None:
+        """As `VoterHost.run`."""
+
+        async def guarded() -> None:
+            try:
+                await work()
+            except Exception as error:
+                self.close(error)
+
+        self._tasks.essential(guarded())
+
+    def close(self, error: Exception | None = None) -> None:
+        """End this generation."""
+        self.error, self._send = self.error or error, None
+        self._tasks.cancel()
+
+    async def _apply(self) -> None:
+        self.survivor = await self.applier.run()
+        self.writer.void()
+
+
+class OwnedJournal:
+    """One journal for as long as this replicator owns it. The host keeps `table` current."""
+
+    def __init__(self, context: JournalContext, table: Table, send: SendToRegion) -> None:
+        self.table = table
+        self.open: OpenJournal | None = None
+        self._context, self._send = context, send
+        self._calls: list[StrongCall] = []
+        self._trouble = ""
+        self._led_at = self._trimmed_at = context.clock.boottime()
+        self._first = 0
+        self._changed = asyncio.Event()
+
+    @property
+    def journal(self) -> Journal:
+        """As the catalog has it."""
+        assert self.table.journal is not None
+        return self.table.journal
+
+    @property
+    def is_held_back(self) -> bool:
+        """Whether the journal grows because a region does not apply it."""
+        return self._context.clock.boottime() - self._trimmed_at > HELD_BACK_SECONDS
+
+    @property
+    def refusal(self) -> str:
+        """Why no call can succeed now."""
+        if self._trouble == LOST:
+            return LOST
+        if self.journal.state == "FORCED" or (self.open is not None and self.open.survivor):
+            return DISSOLVED
+        return CUT_OFF if self._context.clock.boottime() - self._led_at > CUT_OFF_SECONDS else ""
+
+    def add(self, call: StrongCall) -> None:
+        """Start a call, or keep it until the journal is open."""
+        if refusal := self.refusal:
+            call.give_up(refusal)
+            return
+        self._calls.append(call)
+        if self.open is not None:
+            self.open.writer.add(call)
+
+    def receive(self, message: regions_pb2.JournalMessage) -> None:
+        """Handle a message from another region."""
+        self._step(lambda opened: opened.voter.receive(message))
+
+    def tick(self) -> None:
+        """Call once per beat."""
+        now, refusal = self._context.clock.boottime(), self.refusal
+        for call in self._calls:
+            if call.answer is not None and (refusal or call.deadline <= now):
+                call.give_up(refusal or "The table's regions did not agree in time")
+        self._calls = [call for call in self._calls if call.answer is not None]
+        if not self.journal.voters:
+            self._led_at = self._trimmed_at = now
+        self._step(partial(self._tick_open, now))
+        if refusal or (self.open is not None and self.open.error is not None):
+            self._changed.set()
+
+    def status(self) -> regions_pb2.JournalStatus:
+        """For operators."""
+        journal = self.journal
+        status = regions_pb2.JournalStatus(
+            table=self.table.name.partition("/")[0],
+            state=journal.state,
+            regions=journal.regions,
+            witness=journal.witness,
+            trouble=self._trouble or self.refusal,
+        )
+        if (opened := self.open) is not None:
+            core, log = opened.voter.core, opened.log
+            status.leader, status.epoch = opened.voter.leader, core.epoch
+            status.kept, status.unapplied = core.last_position + 1 - core.first_position, core.commit - log.applied
+            status.silent.extend(opened.voter.silent)
+            status.trouble = status.trouble or opened.applier.trouble
+            status.writes, status.conflicts = opened.writer.writes, opened.writer.conflicts
+        return status
+
+    async def run(self) -> None:
+        """Serve until cancelled."""
+        try:
+            while True:
+                try:
+                    if self.journal.state == "FORCED":
+                        await self._go_on_alone()
+                    elif self.journal.voters and self._trouble != LOST:
+                        await self._serve()
+                except ApiError as error:
+                    self._trouble = f"The journal's copy cannot be written: {error.message}"
+                    _log.info("the journal of %s starts over: %s", self.table.name, error.message)
+                await asyncio.sleep(PAUSE_SECONDS if self._trouble else PAUSE_SECONDS / 5)
+        finally:
+            for call in self._calls:
+                call.give_up("The table's journal has moved or ended")
+
+    async def _serve(self) -> None:
+        context, journal = self._context, self.journal
+        store = await JournalStore.claim(context, journal.id)
+        if store is None or store.head.voter != journal.voters[journal.regions.index(context.settings.region)]:
+            _log.error("table %s: %s", self.table.name, LOST)
+            self._trouble = LOST
+            return
+        opened = self.open = OpenJournal(context, self.table, store, self._send)
+        self._trouble = ""
+        try:
+            for call in self._calls:
+                opened.writer.add(call)
+            self.tick()
+            while self.journal.state != "FORCED":
+                await self._changed.wait()
+                self._changed.clear()
+                if opened.error is not None:
+                    raise opened.error
+                if opened.survivor == context.settings.region:
+                    await self._survive()
+        finally:
+            self.open = None
+            opened.close()
+            for call in self._calls:
+                call.give_up("The table's journal has moved or ended")
+            self._calls.clear()
+
+    async def _survive(self) -> None:
+        """The voter goes on if this fails, since the other regions may not know yet that the end is committed."""
+        change = partial(without_journal, others="DELETING", now_ms=int(self._context.clock.wall() * 1000))
+        with suppress(ApiError):
+            await change_journal(self._context.catalog, self.table, change)
+
+    async def _go_on_alone(self) -> None:
+        """Apply the whole copy: with the leader's, an entry that is not known to be committed was acknowledged."""
+        context = self._context
+        if (store := await JournalStore.claim(context, self.journal.id)) is not None:
+            await JournalApplier(context, self.table, JournalLog(store), lambda _: None).apply_to(store.head.last)
+        await change_journal(context.catalog, self.table, partial(detached, now_ms=int(context.clock.wall() * 1000)))
+
+    def _tick_open(self, now: float, opened: OpenJournal) -> None:
+        opened.voter.tick()
+        core = opened.voter.core
+        if opened.voter.leader:
+            self._led_at = now
+        if core.first_position != self._first or core.first_position > core.last_position:
+            self._first, self._trimmed_at = core.first_position, now
+        if self.journal.state == "ENDING" and not opened.survivor:
+            opened.writer.dissolve()
+        opened.writer.drop_ended()
+        opened.writer.resend()
+
+    def _step(self, work: Callable[[OpenJournal], None]) -> None:
+        """A failure in one journal must not stop the others."""
+        if (opened := self.open) is not None and opened.error is None:
+            try:
+                work(opened)
+            except Exception as error:
+                opened.close(error)

@@ -1,0 +1,117 @@
+"""Queues a voter's writes and flushes them to its copy of the journal, one batch at a time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.cluster.wire import regions_pb2
+from trizone.replication.effects import HardState
+from trizone.replication.log import Log, LogSummary
+from trizone.replication.messages import Entry
+from trizone.replicator.strong.store import DELETES_MAX, JournalStore
+
+FLUSH_BYTES: Final = 2 << 20
+FLUSH_ENTRIES: Final = 500
+
+
+class JournalLog:
+    """The owner sets `commit`, `applied` and `trim_to`. They are saved with the next flush."""
+
+    def __init__(self, store: JournalStore) -> None:
+        head = store.head
+        self.store = store
+        self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
+        self._hard_state = HardState(head.epoch, head.vote)
+        self._shape = Log(self.summary())  # of the copy, which a long queue reaches in several flushes
+        self._queued: deque[Entry] = deque()
+        self._waiting: list[Callable[[], None]] = []
+        self._wanted = asyncio.Event()
+        self._writing = False
+
+    def summary(self) -> LogSummary:
+        """The copy as the consensus core wants it."""
+        head = self.store.head
+        return LogSummary(head.last, head.spans, head.first)
+
+    def add(self, state: HardState | None, entries: Sequence[Entry]) -> None:
+        """Queue an epoch and vote, and entries that replace those at their positions and all after."""
+        self._hard_state = state or self._hard_state
+        while entries and self._queued and self._queued[-1].position >= entries[0].position:
+            self._queued.pop()
+        self._queued += entries
+        self._wanted.set()
+
+    def after_flush(self, callback: Callable[[], None]) -> None:
+        """Call back once all that is queued now is durable."""
+        if self._writing or self._wanted.is_set():
+            self._waiting.append(callback)
+        else:
+            callback()
+
+    def trim(self) -> None:
+        """Flush, if there are entries to delete."""
+        if self.trim_to >= self.store.head.first:
+            self._wanted.set()
+
+    async def run(self, flushed: Callable[[int, int], None], trimming: Callable[[int], None]) -> None:
+        """Flush until cancelled. Raises ApiError, after which the copy must be claimed again.
+
+        `flushed` gets the last position and its epoch, and `trimming` the first position that will be left.
+        """
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            callbacks, self._waiting, self._writing = self._waiting, [], True
+            # Entries queued later may replace these. They come with a later epoch, so the callbacks' replies are stale.
+            left = len(self._queued)
+            while True:
+                entries = self._next_entries()
+                await self._flush(entries, trimming)
+                if entries:
+                    flushed(entries[-1].position, entries[-1].epoch)
+                if (left := left - len(entries)) <= 0 or not self._queued:
+                    break
+            self._writing = False
+            if not self._wanted.is_set():
+                callbacks, self._waiting = callbacks + self._waiting, []
+            for callback in callbacks:
+                callback()
+            if self.trim_to - self.store.head.first >= DELETES_MAX:
+                self._wanted.set()
+
+    def _next_entries(self) -> list[Entry]:
+        entries: list[Entry] = []
+        size = 0
+        while self._queued and size < FLUSH_BYTES and len(entries) < FLUSH_ENTRIES:
+            entries.append(self._queued.popleft())
+            size += len(entries[-1].payload)
+        return entries
+
+    async def _flush(self, entries: list[Entry], trimming: Callable[[int], None]) -> None:
+        shape, head = self._shape, self.store.head
+        if entries:
+            shape.cut(entries[0].position)
+            shape.append(entries)
+            shape.forget(shape.last_position)
+        first = max(head.first, min(min(self.trim_to, self.applied) + 1, head.first + DELETES_MAX))
+        if first > head.first:
+            trimming(first)
+            shape.trim(first)
+        head = replace(
+            head,
+            epoch=self._hard_state.epoch,
+            vote=self._hard_state.vote,
+            first=first,
+            last=shape.last_position,
+            highest=max(head.highest, shape.last_position),
+            spans=shape.spans,
+            commit=self.commit,
+            applied=self.applied,
+        )
+        rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)
+        await self.store.flush(head, entries, adds_no_items=all(row.deleted for row in rows))

@@ -1,0 +1,51 @@
+"""Chooses the replicator that runs a region's journals, by a row that its holder keeps changing.
+
+It only prevents duels. Safety rests on the generation in each journal's head, so no clock matters here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from trizone.cluster.internal_rows import condition_of
+from trizone.replicator.strong.context import JournalContext
+
+RENEW_SECONDS: Final = 0.5
+UNCHANGED_READS: Final = 5
+"""A standby takes over after it has read the same row this often. It cannot read while the holder cannot write."""
+_ROW: Final = "owner"
+
+
+class JournalOwnership:
+    """All methods raise ApiError."""
+
+    def __init__(self, context: JournalContext) -> None:
+        self._context = context
+        self._name = f"{context.settings.name} {context.settings.listen}"
+        self._token = ""
+        self._has_looked = False
+
+    async def acquire(self) -> None:
+        """Wait until this process holds the row. One that has just started takes it from its namesake at once."""
+        seen, reads = None, 0
+        while True:
+            row: Any = await self._context.rows.get(_ROW)
+            token = row["token"]["S"] if row else ""
+            seen, reads = token, reads + 1 if token == seen else 0
+            is_own = not row or token == self._token or (not self._has_looked and row["holder"]["S"] == self._name)
+            self._has_looked = True
+            if (is_own or reads >= UNCHANGED_READS) and await self._replace(token):
+                return
+            await asyncio.sleep(RENEW_SECONDS)
+
+    async def renew(self) -> bool:
+        """Whether this process still holds the row, after the interval."""
+        await asyncio.sleep(RENEW_SECONDS)
+        return await self._replace(self._token)
+
+    async def _replace(self, token: str) -> bool:
+        self._token = f"{self._context.new_id():x}"
+        unchanged = condition_of("attribute_not_exists(#t) OR #t = :t", {":t": {"S": token}}, {"#t": "token"})
+        row: Any = {"holder": {"S": self._name}, "token": {"S": self._token}}
+        return await self._context.rows.write_all({_ROW: row}, unchanged, adds_no_items=True)

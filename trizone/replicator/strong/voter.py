@@ -1,0 +1,325 @@
+"""One region's vote in a journal: hosts the consensus core, and exchanges its messages with the other two regions.
+
+The core's leases are never used for reads, because a deposed owner keeps answering beats. They only keep elections
+from disturbing a live leader.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from random import Random
+from typing import Final, Protocol
+
+from trizone.cluster.catalog import convert
+from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.table import Journal
+from trizone.replication.effects import Effects, Fetch, HardState
+from trizone.replication.lease import NEVER
+from trizone.replication.membership import Membership
+from trizone.replication.messages import Append, AppendReply, Entry, Message, VoteReply, VoteRequest
+from trizone.replication.replica import Replica
+from trizone.replication.timing import Timing
+from trizone.replicator.strong.admission import JournalAdmission
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.log import JournalLog
+
+TIMING: Final = Timing(beat=0.4, lease=1.5, election_min=2.0, election_max=3.0)
+BATCH_BYTES: Final = 1 << 20
+UNACKNOWLEDGED_BYTES_MAX: Final = 8 << 20
+APPEND_OVERHEAD: Final = 16 << 10
+"""Counted for each Append, which bounds their number too."""
+RESEND_SECONDS: Final = 1.5
+"""Entries and submissions are sent again after this long without an answer."""
+UNCOMMITTED_BYTES_MAX: Final = 64 << 20
+"""Above this the leader drops submissions, which their regions send again."""
+
+
+class VoterHost(Protocol):
+    """What a voter needs of the rest of its journal."""
+
+    def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
+        """Send a message, which may get lost."""
+
+    def committed(self, entries: Sequence[Entry]) -> None:
+        """The next entries that are committed, and durable here."""
+
+    def leader_changed(self) -> None:
+        """Submissions that are under way may have been lost."""
+
+    def run(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run a coroutine function in the background. Its failure closes the voter."""
+
+
+@dataclass(slots=True)
+class _Follower:
+    """What the leader knows of another region. `unacknowledged` has the last position and size of each Append."""
+
+    confirmed: float = NEVER
+    applied: int = 0
+    waiting_since: float = NEVER
+    unacknowledged: deque[tuple[int, int]] = field(default_factory=deque)
+
+
+class _BeatContact:
+    """The core's `Contact`."""
+
+    def __init__(self, peers: Sequence[int]) -> None:
+        self.heard_at = NEVER
+        self.followers = {peer: _Follower() for peer in peers}
+        self.changed_at = NEVER
+
+    def answered_at(self) -> float:
+        return self.heard_at
+
+    def confirmed_at(self, peer: int, epoch: int) -> float:  # noqa: ARG002
+        return self.followers[peer].confirmed
+
+    def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:  # noqa: ARG002
+        self.followers = {peer: _Follower() for peer in self.followers}
+        self.changed_at = now
+
+    def members_changed(self, membership: Membership, epoch: int) -> None:
+        pass
+
+
+class JournalVoter:
+    """The voter of one generation."""
+
+    def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
+        head = log.store.head
+        self._clock, self._journal, self._log, self._host = context.clock, journal, log, host
+        self._generation = head.generation
+        self._regions = dict(zip(journal.voters, journal.regions, strict=True))
+        self._contact = _BeatContact([voter for voter in journal.voters if voter != head.voter])
+        self.core = Replica(
+            replica=head.voter,
+            membership=Membership(journal.voters),
+            timing=TIMING,
+            random=Random(context.new_id()),
+            hard_state=HardState(head.epoch, head.vote),
+            log=log.summary(),
+            applied=head.commit,
+            now=self._clock.boottime(),
+            contact=self._contact,
+        )
+        self._patience = self.core.election_timeout()
+        self._admission: tuple[int, JournalAdmission] | None = None
+        self._held: dict[int, regions_pb2.JournalEntry] = {}  # until a new leader may write
+        self._leader_durable = (0, 0)  # epoch and position
+        self._announced = (0, 0)
+        host.run(partial(log.run, self._flushed, self.core.snapshots.trimmed))
+
+    @property
+    def leader(self) -> str:
+        """The region that leads, if one is known and alive."""
+        core = self.core
+        is_alive = core.leading is not None or core.hears_leader(self._clock.boottime())
+        return self._regions[core.leader] if is_alive else ""
+
+    @property
+    def silent(self) -> list[str]:
+        """On the leader, the regions that do not answer."""
+        since = self._clock.boottime() - TIMING.election_max
+        if self.core.leading is None or self._contact.changed_at > since:
+            return []
+        return [self._regions[peer] for peer, each in self._contact.followers.items() if each.confirmed < since]
+
+    def submit(self, submission: regions_pb2.JournalEntry) -> None:
+        """Take a submission to the leader, if one is known. It may get lost."""
+        if self.core.leading is not None:
+            self._propose(submission)
+        elif self.core.leader:
+            self._send(self.core.leader, regions_pb2.JournalMessage(submission=submission))
+
+    def tick(self) -> None:
+        """Call once per beat."""
+        core, now = self.core, self._clock.boottime()
+        if core.leading is not None:
+            self._perform(core.elections.check_quorum(now))
+        elif not core.epoch and core.replica == self._journal.voters[0]:
+            self._perform(core.elections.stand(now))  # a new journal need not wait for a timeout
+        elif core.stand_at is None and now - max(self._contact.heard_at, core.followed_at) > self._patience:
+            self._patience = core.election_timeout()
+            self._perform(core.elections.stand(now))
+        self._perform(core.tick(now))
+        if core.leading is not None:
+            followers = self._contact.followers.values()
+            self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
+            self._beat(now)
+        self._log.trim()
+
+    def receive(self, message: regions_pb2.JournalMessage) -> None:
+        """Handle a message from another region."""
+        core, sender, now = self.core, message.from_voter, self._clock.boottime()
+        kind = message.WhichOneof("content")
+        if message.to_voter != core.replica or sender not in self._contact.followers:
+            return
+        if kind in ("appended", "vote", "beat_reply") and message.generation != self._generation:
+            return  # counting a vote that another generation asked for could elect two leaders in one epoch
+        match kind:
+            case "append":
+                append = convert.append_from_wire(sender, core.replica, message.append)
+                self._perform(core.step(append, now), message.generation)
+            case "vote_request":
+                self._perform(core.step(convert.vote_request_from_wire(message.vote_request), now), message.generation)
+            case "vote":
+                self._perform(core.step(convert.vote_reply_from_wire(message.vote), now))
+            case "appended":
+                self._acknowledged(convert.append_reply_from_wire(message.appended), now)
+            case "beat":
+                self._answer_beat(message, now)
+            case "beat_reply" if core.leading is not None and message.beat_reply.epoch == core.epoch:
+                self._beat_answered(sender, message.beat_reply, now)
+            case "submission" if core.leading is not None:
+                self._propose(message.submission)
+
+    # --- the core's effects ---
+
+    def _perform(self, effects: Effects, generation: int = 0) -> None:
+        """`generation` is that of the request which caused the effects, for the replies."""
+        if effects.save is not None or effects.append:
+            self._log.add(effects.save, effects.append)
+        for message in effects.send_at_once:
+            self._send_core(message, generation)
+        for message in effects.send_after_flush:
+            self._log.after_flush(partial(self._send_core, message, generation))
+        for peer in effects.wake_peers:
+            self._replicate(peer)
+        if effects.load is not None:
+            self._host.run(partial(self._load, *effects.load))
+        if effects.apply:
+            self._log.commit = effects.apply[-1].position
+            self._host.committed(effects.apply)
+            self._perform(self.core.applied_to(effects.apply[-1].position))  # a slow table must not stop the leader
+        if effects.role_changed:
+            held, self._held = self._held, {}
+            for submission in held.values() if self.core.leading is not None else ():
+                self._propose(submission)
+            self._host.leader_changed()
+
+    def _flushed(self, position: int, epoch: int) -> None:
+        self._perform(self.core.flushed(position, epoch))
+        self._infer_commit()
+        self._announce()
+
+    async def _load(self, first: int, last: int) -> None:
+        self._perform(self.core.loaded(await self._log.store.read(first, last)))
+
+    def _send_core(self, message: Message, generation: int) -> None:
+        match message:
+            case Append():
+                self._send(message.to, regions_pb2.JournalMessage(append=convert.append_to_wire(message)))
+            case VoteRequest():
+                request = convert.vote_request_to_wire(0, message)
+                self._send(message.to, regions_pb2.JournalMessage(vote_request=request))
+            case AppendReply():
+                appended = convert.append_reply_to_wire(0, message)
+                self._send(message.to, regions_pb2.JournalMessage(appended=appended), generation)
+            case VoteReply():
+                vote = convert.vote_reply_to_wire(0, message)
+                self._send(message.to, regions_pb2.JournalMessage(vote=vote), generation)
+
+    def _send(self, to: int, message: regions_pb2.JournalMessage, generation: int = 0) -> None:
+        message.journal, message.from_voter, message.to_voter = self._journal.id, self.core.replica, to
+        message.generation = generation or self._generation
+        self._host.send(self._regions[to], message)
+
+    # --- as the leader ---
+
+    def _propose(self, submission: regions_pb2.JournalEntry) -> None:
+        core = self.core
+        assert core.leading is not None
+        if not core.may_write():
+            self._held[submission.id] = submission
+        elif core.log.memory_bytes < UNCOMMITTED_BYTES_MAX:
+            if self._admission is None or self._admission[0] != core.epoch:
+                self._admission = core.epoch, JournalAdmission(core.leading.first_of_epoch)
+            payload = self._admission[1].entry_of(submission, core.last_position + 1)
+            self._perform(core.propose([payload], self._clock.boottime()))
+
+    def _replicate(self, peer: int) -> None:
+        unacknowledged = self._contact.followers[peer].unacknowledged
+        while sum(size for _, size in unacknowledged) < UNACKNOWLEDGED_BYTES_MAX:
+            made = self.core.sending.append_for(peer, BATCH_BYTES)
+            if made is None:
+                return
+            if isinstance(made, Fetch):
+                self._host.run(partial(self._fetch, made))
+            else:
+                self._send_append(made)
+
+    async def _fetch(self, fetch: Fetch) -> None:
+        entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1)
+        if (append := self.core.sending.fetched(fetch.peer, tuple(entries))) is not None:
+            self._send_append(append)
+        self._replicate(fetch.peer)
+
+    def _send_append(self, append: Append) -> None:
+        follower = self._contact.followers[append.to]
+        if not follower.unacknowledged:
+            follower.waiting_since = self._clock.boottime()
+        size = sum(len(entry.payload) for entry in append.entries) + APPEND_OVERHEAD
+        follower.unacknowledged.append((append.previous_position + len(append.entries), size))
+        self._send_core(append, 0)
+
+    def _acknowledged(self, reply: AppendReply, now: float) -> None:
+        follower = self._contact.followers[reply.sender]
+        if reply.epoch == self.core.epoch:
+            follower.waiting_since = now
+            while follower.unacknowledged and (not reply.accepted or follower.unacknowledged[0][0] <= reply.match):
+                follower.unacknowledged.popleft()
+        self._perform(self.core.step(reply, now))
+        self._announce()
+
+    def _announce(self) -> None:
+        """Tell the followers at once what lets them apply more."""
+        core = self.core
+        if core.leading is not None and (reached := (core.epoch, max(core.commit, core.durable))) > self._announced:
+            self._announced = reached
+            self._beat(None)
+
+    def _beat(self, sent: float | None) -> None:
+        core = self.core
+        beat = regions_pb2.JournalBeat(
+            epoch=core.epoch, commit=core.commit, durable=core.durable, applied_by_all=self._log.trim_to, sent=sent
+        )
+        for peer in self._contact.followers:
+            self._send(peer, regions_pb2.JournalMessage(beat=beat))
+
+    def _beat_answered(self, peer: int, reply: regions_pb2.JournalBeatReply, now: float) -> None:
+        follower = self._contact.followers[peer]
+        if reply.follows:
+            follower.confirmed, follower.applied = max(follower.confirmed, reply.sent), reply.applied
+        if now - follower.waiting_since > RESEND_SECONDS if follower.unacknowledged else not reply.follows:
+            follower.unacknowledged.clear()
+            self.core.sending.lane_broken(peer)
+            self._replicate(peer)
+
+    # --- as a follower ---
+
+    def _answer_beat(self, message: regions_pb2.JournalMessage, now: float) -> None:
+        core, beat = self.core, message.beat
+        if follows := core.follows(beat.epoch):
+            self._contact.heard_at = now
+            self._log.trim_to = max(self._log.trim_to, beat.applied_by_all)
+            self._leader_durable = max(self._leader_durable, (beat.epoch, beat.durable))
+            self._perform(core.commit_heard(beat.commit, beat.epoch))
+            self._infer_commit()
+        if beat.HasField("sent"):
+            reply = regions_pb2.JournalBeatReply(
+                epoch=beat.epoch, sent=beat.sent, follows=follows, applied=self._log.applied
+            )
+            self._send(message.from_voter, regions_pb2.JournalMessage(beat_reply=reply), message.generation)
+
+    def _infer_commit(self) -> None:
+        """The leader and this follower are a majority, so an entry of the leader's epoch that both hold is committed.
+
+        This saves a round trip between regions.
+        """
+        core, (epoch, durable) = self.core, self._leader_durable
+        position = min(durable, core.durable)
+        if position > core.commit and core.epoch_at(position) == epoch:
+            self._perform(core.commit_heard(position, epoch))

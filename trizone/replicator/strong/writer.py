@@ -1,0 +1,276 @@
+"""This region's writes and barriers of one journal.
+
+A write waits for earlier ones of its item. Then the item's partition evaluates it, the result is submitted, and the
+committed journal alone decides the outcome. Every submission becomes an entry, so it is also a barrier: once that is
+applied, the table has every write that any region had acknowledged before. Only after a barrier may a write end without
+a change, as by a failed condition, or with a conflict. So writes that do not overlap in time never conflict.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final, TypeAlias
+
+from trizone.cluster.requests.call import Call, StalePlanError
+from trizone.cluster.requests.failures import failed
+from trizone.cluster.requests.writes import operation_of
+from trizone.cluster.wire import regions_pb2, storage_pb2
+from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError, replicated_write_conflict, unavailable
+from trizone.dynamo.table import Table
+from trizone.replicator.strong.context import JournalContext
+from trizone.replicator.strong.log import JournalLog
+from trizone.replicator.strong.voter import RESEND_SECONDS
+
+ROUND_WRITES_MAX: Final = 200
+BATCH_BYTES: Final = 512 << 10
+SUBMITTED_BYTES_MAX: Final = 16 << 20
+PAUSE_SECONDS: Final = 0.02
+
+StrongAnswer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
+_PASSED: Final = storage_pb2.ActionResult(write=storage_pb2.WriteReply())
+
+
+@dataclass(slots=True, eq=False)
+class StrongCall:
+    """A router's write, or without a `key` its barrier. `answer` is None once it has been called.
+
+    `result` holds if the submitted row is admitted. `is_submitted`: such a row is under way.
+    """
+
+    request: regions_pb2.StrongRequest
+    deadline: float
+    answer: StrongAnswer | None
+    key: bytes = b""
+    result: storage_pb2.ActionResult = field(default_factory=storage_pb2.ActionResult)
+    is_admitted: bool = False
+    is_submitted: bool = False
+    passed_barrier: bool = False
+
+    def end(self, result: storage_pb2.ActionResult) -> None:
+        """Answer, unless that is done."""
+        answer, self.answer = self.answer, None
+        if answer is not None:
+            answer(result)
+
+    def give_up(self, why: str) -> None:
+        """Answer with an error that SDKs retry."""
+        self.end(failed(unavailable(f"{why}; try again" + (f". {OUTCOME_UNKNOWN}" if self.is_submitted else ""))))
+
+
+@dataclass(slots=True)
+class _Submission:
+    """`writes` has a call for each row. The others wait for the barrier."""
+
+    entry: regions_pb2.JournalEntry
+    writes: list[StrongCall] = field(default_factory=list)
+    others: list[StrongCall] = field(default_factory=list)
+    size: int = 0
+    sent_at: float = 0.0
+    is_committed: bool = False
+
+
+class JournalWriter:
+    """`submit` takes an entry to the leader, and may lose it."""
+
+    def __init__(
+        self,
+        context: JournalContext,
+        table: Table,
+        log: JournalLog,
+        submit: Callable[[regions_pb2.JournalEntry], None],
+    ) -> None:
+        self.writes = self.conflicts = 0
+        self._context, self._table, self._log, self._submit = context, table, log, submit
+        self._by_key: dict[bytes, deque[StrongCall]] = {}  # the first of each is under way
+        self._ready: deque[StrongCall] = deque()
+        self._barriers: list[StrongCall] = []
+        self._submitted: dict[int, _Submission] = {}
+        self._submitted_bytes = 0
+        self._wanted = asyncio.Event()
+
+    def add(self, call: StrongCall) -> None:
+        """Start a call."""
+        if call.request.HasField("write"):
+            call.key, call.is_admitted = operation_of(call.request.write).key, call.request.unmetered
+            queue = self._by_key.setdefault(call.key, deque())
+            queue.append(call)
+            if len(queue) == 1:
+                self._again(call)
+        else:
+            if not self._barriers:  # they share the next one, never one that is under way
+                asyncio.get_running_loop().call_soon(self._submit_barrier)
+            self._barriers.append(call)
+
+    def dissolve(self) -> None:
+        """Submit the journal's last entry, unless it is under way."""
+        if not any(each.entry.ends for each in self._submitted.values()):
+            submission = self._new(0)
+            submission.entry.ends = True
+            self._send(submission)
+
+    def resend(self, patience: float = RESEND_SECONDS) -> None:
+        """Send the submissions again that have waited this long."""
+        now = self._context.clock.boottime()
+        for submission in list(self._submitted.values()):
+            if not submission.is_committed and now - submission.sent_at >= patience:
+                submission.sent_at = now
+                self._submit(submission.entry)
+
+    def committed(self, entry: regions_pb2.JournalEntry) -> None:
+        """An entry is committed, so its submission need not be sent again."""
+        if (submission := self._submitted.get(entry.id)) is not None:
+            submission.is_committed = True
+
+    def applied(self, entry: regions_pb2.JournalEntry) -> None:
+        """An entry is applied. The first one of a submission decides its writes."""
+        if (submission := self._take(entry.id)) is None:
+            return
+        lost, refused = set(entry.lost), {*entry.lost, *entry.expired}
+        for index, call in enumerate(submission.writes):
+            call.is_submitted = False
+            if index not in refused:
+                self.writes += 1
+                self._finish(call, call.result)
+            elif index in lost and call.passed_barrier:
+                self.conflicts += 1
+                self._finish(call, failed(replicated_write_conflict()))
+            else:
+                call.passed_barrier = True
+                self._again(call)
+        for call in submission.others:
+            call.passed_barrier = True
+            if call.key:
+                self._again(call)
+            else:
+                call.end(_PASSED)
+
+    def drop_ended(self) -> None:
+        """Forget the calls that have been given up, and the submissions that nobody waits for."""
+        for key, queue in self._by_key.items():
+            if len(queue) > 1:
+                self._by_key[key] = deque(call for index, call in enumerate(queue) if call.answer or not index)
+        for id_, submission in list(self._submitted.items()):
+            calls = submission.writes + submission.others
+            if calls and not any(call.answer for call in calls):
+                self._take(id_)
+                for call in calls:
+                    self._finish(call, _PASSED)
+
+    def void(self) -> None:
+        """The journal has ended, so nothing that is under way will be written."""
+        for submission in self._submitted.values():
+            for call in submission.writes:
+                call.is_submitted = False
+
+    async def run(self) -> None:
+        """Evaluate and submit the writes that are ready, one round at a time, until cancelled."""
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            while self._ready and self._submitted_bytes < SUBMITTED_BYTES_MAX:
+                await self._round()
+
+    async def _round(self) -> None:
+        context, table = self._context, self._context.newest(self._table)
+        base = self._log.applied  # before the evaluation, which then sees at least this much
+        groups = self._next_groups(table)
+        results = await context.executor.call_all([_evaluation(table, group) for group in groups])
+        submission = self._new(base)
+        for group, result in zip(groups, results, strict=True):
+            if isinstance(result, StalePlanError):
+                self._ready += group
+            elif isinstance(result, ApiError) or result.HasField("failure"):
+                for call in group:
+                    self._finish(call, _unwritten(result))
+            else:
+                self._ready += group[len(result.transact.results) :]
+                for call, each, row in zip(group, result.transact.results, result.transact.rows, strict=False):
+                    self._evaluated(call, each, row, submission)
+                if submission.size >= BATCH_BYTES:
+                    self._send(submission)
+                    submission = self._new(base)
+        if submission.writes or submission.others:
+            self._send(submission)
+        if any(isinstance(result, StalePlanError) for result in results):
+            await asyncio.sleep(PAUSE_SECONDS)
+
+    def _next_groups(self, table: Table) -> list[list[StrongCall]]:
+        """The next writes by partition."""
+        groups: dict[int, list[StrongCall]] = {}
+        topology, size = self._context.executor.topology, 0
+        for _ in range(ROUND_WRITES_MAX):
+            if not self._ready or size >= BATCH_BYTES:
+                break
+            call = self._ready.popleft()
+            if call.answer is None or topology.table(table.id) is None:
+                self._finish(call, failed(unavailable("The table was deleted")))
+            else:
+                groups.setdefault(topology.partition_for(table.id, call.key).id, []).append(call)
+                size += call.request.ByteSize()
+        return list(groups.values())
+
+    def _evaluated(
+        self, call: StrongCall, result: storage_pb2.ActionResult, row: storage_pb2.RegionalRow, submission: _Submission
+    ) -> None:
+        call.is_admitted = True
+        if call.answer is None or result.failure.throttle or (call.passed_barrier and not row.key):
+            self._finish(call, result)
+        elif row.key:
+            call.result, call.is_submitted = result, True
+            submission.writes.append(call)
+            submission.entry.rows.append(row)
+            submission.size += len(row.key) + len(row.body) + len(result.write.attributes)
+        else:
+            submission.others.append(call)
+
+    def _submit_barrier(self) -> None:
+        submission = self._new(0)
+        submission.others, self._barriers = self._barriers, []
+        self._send(submission)
+
+    def _new(self, base: int) -> _Submission:
+        context = self._context
+        return _Submission(regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region, base=base))
+
+    def _send(self, submission: _Submission) -> None:
+        self._submitted[submission.entry.id] = submission
+        self._submitted_bytes += submission.size
+        submission.sent_at = self._context.clock.boottime()
+        self._submit(submission.entry)
+
+    def _take(self, id_: int) -> _Submission | None:
+        if (submission := self._submitted.pop(id_, None)) is not None:
+            self._submitted_bytes -= submission.size
+            self._wanted.set()
+        return submission
+
+    def _again(self, call: StrongCall) -> None:
+        self._ready.append(call)
+        self._wanted.set()
+
+    def _finish(self, call: StrongCall, result: storage_pb2.ActionResult) -> None:
+        """Answer the call, and start the next write of its item."""
+        call.end(result)
+        if queue := self._by_key.get(call.key):
+            queue.popleft()
+            if queue:
+                self._again(queue[0])
+            else:
+                del self._by_key[call.key]
+
+
+def _evaluation(table: Table, group: list[StrongCall]) -> Call:
+    evaluate = storage_pb2.Evaluate(
+        actions=[call.request.write for call in group], admitted=[call.is_admitted for call in group]
+    )
+    return Call(table, group[0].key, evaluate, brief=all(call.request.brief for call in group))
+
+
+def _unwritten(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult:
+    """The result of a write whose evaluation has failed."""
+    if not isinstance(result, ApiError):
+        return storage_pb2.ActionResult(failure=result.failure)
+    return failed(ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip()))
