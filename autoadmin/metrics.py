@@ -53,6 +53,7 @@ class AutoAdminMetrics(Collector):
         if self._service.serving:
             yield from self._health()
             yield self._hottest_keys()
+            yield from self._encryption()
         if (archive := self._service.archive.status()) is not None:
             yield _gauge(
                 "archive_bytes", "The size of the cluster's snapshots and changes in the archive.", archive.size
@@ -73,6 +74,13 @@ class AutoAdminMetrics(Collector):
             if table and (base := topology.table(table.index_of or table.id)) and base.name:
                 family.add_metric((base.name, table.index_name, str(partition.id)), share)
         return family
+
+    def _encryption(self) -> Iterable[GaugeMetricFamily]:
+        tables = [record.table for record in self._service.topology.tables.values() if not record.table.index_of]
+        yield _gauge("tables_encrypted", "Tables that have data keys.", sum(bool(each.encryption) for each in tables))
+        yield _gauge("tables_locked", "Tables whose key is refused.", sum(bool(each.key_refusal) for each in tables))
+        problem = int(bool(self._service.keys.problem))
+        yield _gauge("key_service_problem", "1 while the key service is unreachable, or gives a table no key.", problem)
 
     def _splits(self) -> Iterable[Metric]:
         topology = self._service.topology

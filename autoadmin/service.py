@@ -34,10 +34,12 @@ from trizone.autoadmin.plans.situation import Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.strangers import Strangers
+from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
+from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.net.transport import (
     Handlers,
     Server,
@@ -72,7 +74,9 @@ class AutoAdmin:
         clock: Clock,
         random: RandomSource | None = None,
         storage: ObjectStorage | None = None,
+        key_ring: KeyRing | None = None,
     ) -> None:
+        """Without a `key_ring` it has that of its settings. Raises SettingsError."""
         self._settings = settings
         self._transport = transport
         self._random = random or SystemRandom()
@@ -85,9 +89,11 @@ class AutoAdmin:
         self._adoption = Adoption(self._control, transport)
         self.admission = Admission(self._control, clock)
         self._levels = Levels(self._control, self._member, self._adoption)
+        self.key_ring = key_ring or key_ring_of(settings, clock, self._random)
+        self.keys = TableKeyControl(self._control, self._adoption, self.key_ring, settings, clock, self._random)
         archive = (storage or ConfiguredStorage(settings)).archive
         self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock)
-        self._tables = Tables(self._control, self._adoption, settings, clock, self.archive)
+        self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys)
         self._records = RecordCalls(self._control, self._adoption)
         self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]
         self.splits = SplitControl(self._control, self._records, self.admission, settings, clock)
@@ -158,9 +164,10 @@ class AutoAdmin:
     async def start(self, faults: Handlers | None = None) -> None:
         """Load the state and serve; where this is the only member, return once it leads.
 
-        `faults` are the fault controller's handlers. Raises StateError, and OSError when the port is taken.
+        `faults` are the fault controller's handlers. Raises StateError, SettingsError, and OSError for its port.
         """
         await self._gathering.load()
+        await self.keys.check_start()
         self._server = await self._transport.serve(self._settings.listen, self._handlers(faults or Handlers()))
         self._member.start_work(self._control.run())
         self._member.start()
@@ -168,6 +175,7 @@ class AutoAdmin:
         self._member.start_work(self._control.running_time.keep())
         self._member.start_work(self.splits.run())
         self._member.start_work(self._levels.run())
+        self._member.start_work(self.keys.run())
         self._member.start_work(publish_policy(self._control, self._adoption, self._settings))
         self._member.start_work(run_periodically(self._control, self._adoption, self._member.clock, self._periodic))
         self._member.start_work(self.archive.run(self._transport, self._random))
@@ -185,6 +193,8 @@ class AutoAdmin:
     async def stop(self) -> None:
         """Hand over leadership, close all streams and stop listening."""
         await self._member.stop()
+        if self.key_ring is not None:
+            await self.key_ring.close()
         if self._server is not None:
             await self._server.stop()
 
@@ -291,4 +301,5 @@ class AutoAdmin:
             member=self.member,
             archive=self.archive.status(),
             loads=self.splits.loads(),
+            key_problem=self.keys.problem,
         ).SerializeToString()

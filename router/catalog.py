@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from types import MappingProxyType
+
 from trizone.cluster.clients.catalog import CatalogClient
-from trizone.dynamo.errors import resource_not_found
-from trizone.dynamo.table import Table
+from trizone.cluster.encryption.key_states import AWS_KEY, DISABLED, kms_error_text
+from trizone.dynamo.errors import ApiError, resource_not_found
+from trizone.dynamo.table import KeyRefusal, Table
 
 _UNUSABLE = ("CREATING", "DELETING")
+
+
+class TableLockedError(ApiError):
+    """The table's key is refused. Clients get a ValidationException, but the condition passes."""
+
+    def __init__(self, refusal: KeyRefusal) -> None:
+        super().__init__("ValidationException", refusal.message)
 
 
 class RouterCatalog(CatalogClient):
@@ -14,6 +25,8 @@ class RouterCatalog(CatalogClient):
 
     regions: tuple[str, ...] = ()
     """Where global tables may have replicas."""
+    disabled_keys: Mapping[str | None, float] = MappingProxyType({})
+    """When the fault key-disabled began, by table name; None stands for all tables."""
 
     def find(self, name: str) -> Table | None:
         """The table of this name or ARN that can be read and written; None when there is none, or none yet."""
@@ -21,10 +34,25 @@ class RouterCatalog(CatalogClient):
         return None if table is None or table.status in _UNUSABLE or table.loading else table
 
     def table(self, name: str) -> Table:
-        """The table of this name or ARN that can be read and written. Raises `ResourceNotFoundException`."""
+        """The table of this name or ARN that can be read and written. Raises ApiError."""
         table = self.find(name)
         if table is None:
             raise resource_not_found()
+        return self.check_key(table)
+
+    def key_refusal(self, table: Table) -> KeyRefusal | None:
+        """Why the table is locked, by its key service or by a fault."""
+        if table.key_refusal or not self.disabled_keys or not table.name:
+            return table.key_refusal
+        if (since := self.disabled_keys.get(table.name, self.disabled_keys.get(None))) is None:
+            return None
+        key = table.sse_key or (table.encryption.master if table.encryption else AWS_KEY)
+        return KeyRefusal(since, kms_error_text(DISABLED, f"{key} is disabled."))
+
+    def check_key(self, table: Table) -> Table:
+        """The table, unless it is locked. Raises TableLockedError."""
+        if (table.key_refusal or self.disabled_keys) and (refusal := self.key_refusal(table)):
+            raise TableLockedError(refusal)
         return table
 
 

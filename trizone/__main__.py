@@ -18,6 +18,7 @@ if sys.platform == "win32":  # before the imports that would fail there
 from trizone.cli.cluster import add_commands
 from trizone.cli.cluster_backups.commands import add_archive_commands
 from trizone.cli.fault import add_fault_commands
+from trizone.cli.key import add_key_commands
 from trizone.cli.node import add_node_commands
 from trizone.cli.partition import add_partition_commands
 from trizone.cli.regions import add_region_commands
@@ -63,6 +64,7 @@ def parser() -> argparse.ArgumentParser:
     add_commands(commands)
     add_archive_commands(commands)
     add_user_commands(commands)
+    add_key_commands(commands)
     add_region_commands(commands)
     add_node_commands(commands)
 

@@ -159,6 +159,10 @@ class Faults:
         """Hide each later write from global secondary indexes for `lag` seconds."""
         return self.add("stale-index", lag=lag, table=table, index=index, seconds=seconds)
 
+    def key_disabled(self, table: str | None = None, *, seconds: float | None = None) -> FaultHandle:
+        """Lock a table, or all, as a disabled KMS key does. It needs no key service."""
+        return self.add("key-disabled", table=table, seconds=seconds)
+
     def split_shards(self, table: str, *, key: Mapping[str, Any] | None = None) -> None:
         """Split each partition of the table, or the one with `key`. Its shard closes and gets two children."""
         self.add("split-shards", table=table, key=key)

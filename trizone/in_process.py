@@ -25,6 +25,7 @@ from trizone.client.target import parse_endpoint
 from trizone.cluster.configuration import problem_text
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
+from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import (
     LOG_SEGMENT_BYTES_MIN,
     AutoAdminSettings,
@@ -38,7 +39,7 @@ from trizone.cluster.system.sockets import hold_port
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
-from trizone.launcher.services import Services
+from trizone.launcher.services import KEY_SETTINGS, Services
 from trizone.local.temporary import temporary_folder
 
 if TYPE_CHECKING:
@@ -67,6 +68,8 @@ ROUTER_SETTINGS = (
     "kinesis_endpoint",
     "trigger_access_key_id",
     "trigger_secret_access_key",
+    "inaccessible_status_delay",
+    *KEY_SETTINGS,
 )
 NODE_SETTINGS = ("item_collection_bytes_max", "stream_retention", "stream_shard_seconds", "ttl_sweep_interval")
 ADMIN_SETTINGS = (
@@ -94,6 +97,7 @@ class Cluster:
     checked. `settings` accepts those of docs/running/configuration.md that a client can observe: `ROUTER_SETTINGS`,
     `NODE_SETTINGS` and `ADMIN_SETTINGS`. Each of the `other_regions` is a further such cluster, for global tables.
     It starts empty, or with the tables of the folder `seed`; `start` raises ValueError for a bad one.
+    `encrypt` encrypts all tables with a temporary key, or with the keys of a file from `trizone key create`.
     """
 
     def __init__(
@@ -105,6 +109,7 @@ class Cluster:
         settings: Mapping[str, Any] | None = None,
         other_regions: Sequence[str] = (),
         seed: str | os.PathLike[str] | None = None,
+        encrypt: bool | str | os.PathLike[str] = False,
     ) -> None:
         self.regions = (region, *other_regions)
         if isinstance(other_regions, str) or len(set(self.regions)) < len(self.regions):
@@ -117,8 +122,16 @@ class Cluster:
         self._router_settings = _checked(settings, ROUTER_SETTINGS, RouterSettings)
         self._admin_settings = _checked(settings, ADMIN_SETTINGS, AutoAdminSettings)
         self._node_settings = _checked(settings, NODE_SETTINGS, StorageNodeSettings)
+        if encrypt and encrypt is not True:
+            self._router_settings["encryption_key_file"] = os.path.abspath(encrypt)
+        key_file = self._router_settings.get("encryption_key_file")
+        self._needs_key = bool(encrypt) and not (key_file or self._router_settings.get("kms_endpoint"))
         try:
             check_settings(RouterSettings(cluster_id="any", **self._router_settings))
+            if key_file:
+                from trizone.cluster.encryption.key_file import read_keys
+
+                read_keys(Path(key_file))
         except SettingsError as error:
             raise ValueError(str(error).rstrip(".")) from None
         self.region = region
@@ -359,6 +372,12 @@ class Cluster:
 
     async def _replace_services(self) -> None:
         await self._stack.aclose()
+        if self._needs_key:
+            from trizone.cluster.encryption.key_file import create_key_file
+
+            key_file = self._stack.enter_context(temporary_folder()) / "encryption-keys"
+            create_key_file(key_file, SystemRandom())
+            self._router_settings["encryption_key_file"] = str(key_file)
         network = MemoryNetwork()
         self._services, *_ = [await self._start_region(region, network) for region in self.regions]
 

@@ -22,6 +22,7 @@ from trizone.autoadmin.catalog.changes import (
     without_table,
     without_tombstones,
 )
+from trizone.autoadmin.catalog.key_changes import with_keys
 from trizone.autoadmin.catalog.left_targets import with_left_targets
 from trizone.autoadmin.catalog.record_changes import with_swapped_record
 from trizone.autoadmin.catalog.remains import with_remains, without_due_remains
@@ -31,6 +32,8 @@ from trizone.autoadmin.jobs import with_index_jobs
 from trizone.autoadmin.plans.planner import initial_partitions, place_tables
 from trizone.autoadmin.plans.room import TooFewZonesError, absent_nodes, nodes_with_room
 from trizone.autoadmin.plans.situation import needing_room
+from trizone.autoadmin.table_keys import TableKeyControl
+from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import record_from_wire, table_to_wire
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.runtime.clock import Clock
@@ -53,8 +56,15 @@ class Tables:
     They raise NotLeader and LeadershipLost, as `Control.change` does."""
 
     def __init__(
-        self, control: Control, adoption: Adoption, settings: AutoAdminSettings, clock: Clock, archive: ArchiveService
+        self,
+        control: Control,
+        adoption: Adoption,
+        settings: AutoAdminSettings,
+        clock: Clock,
+        archive: ArchiveService,
+        keys: TableKeyControl,
     ) -> None:
+        self._keys = keys
         self._archive = archive
         self._clock = clock
         self._control = control
@@ -108,13 +118,15 @@ class Tables:
 
     async def _create(self, request: admin_pb2.TableRequest) -> Reply:
         wanted = decode_table(request.definition)
+        is_new = not _is_made(self._control.topology, wanted)
+        if is_new:
+            wanted = await self._keys.for_new_table(wanted, inherits_key=request.inherits_key)
 
         def make(catalog: Catalog) -> CatalogChange | None:
-            if wanted.internal and catalog.topology.internal_table(wanted.internal) is not None:
-                return None  # another router was first
-            known = catalog.topology.table_named(wanted.name)
-            if known is not None and wanted.table_id and known.table_id == wanted.table_id:
-                return None  # this same call created it under the previous leader
+            if _is_made(catalog.topology, wanted):
+                return None
+            if not is_new:
+                raise internal("The table was deleted while it was being made.")
             check_new_table(catalog.topology, wanted)
             placements, *of_indexes = self._place(catalog, wanted, wanted.global_indexes, with_table=True)
             change = with_new_table(catalog, wanted, placements, of_indexes)
@@ -165,7 +177,12 @@ class Tables:
             _log.warning("table %s is not led everywhere after %g s", made.name, self._settings.create_timeout)
 
     async def _update(self, request: admin_pb2.TableRequest) -> Reply:
-        wanted = decode_table(request.definition)
+        wanted, rekeyed = decode_table(request.definition), None
+        before = self._control.topology.table_named(request.name)
+        if before is not None and before.sse_key != wanted.sse_key and not request.inherits_key:
+            rekeyed = await self._keys.for_other_key(before, wanted.sse_key)
+        if rekeyed is not None:
+            wanted = msgspec.structs.replace(wanted, sse_key=rekeyed.sse_key)
 
         def make(catalog: Catalog) -> CatalogChange:
             added = added_indexes(catalog.topology, request.name, wanted)
@@ -173,6 +190,10 @@ class Tables:
             change = with_changed_table(
                 catalog, request.name, wanted, request.schema_version, request.table_version, placements
             )
+            if before is not None and rekeyed is not None:
+                if (now := catalog.topology.table(before.id)) is None or now.encryption != before.encryption:
+                    raise Conflict(f"The keys of table {request.name} were changed meanwhile")
+                change = with_keys(catalog, [(before, rekeyed.encryption, None)], change) or change
             change = with_left_targets(catalog, change, request.name, wanted, self._settings.region)
             return with_index_jobs(catalog, change, self._clock.wall())
 
@@ -210,3 +231,11 @@ class Tables:
     def _reply(self, record: CatalogTable, topology: Topology) -> Reply:
         epoch, version = topology.at
         return Reply(table=table_to_wire(record.table, record.version), epoch=epoch, version=version)
+
+
+def _is_made(topology: Topology, wanted: Table) -> bool:
+    """Whether another router was first with an internal table, or this same call succeeded under an earlier leader."""
+    if wanted.internal:
+        return topology.internal_table(wanted.internal) is not None
+    known = topology.table_named(wanted.name)
+    return known is not None and bool(wanted.table_id) and known.table_id == wanted.table_id

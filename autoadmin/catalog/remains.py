@@ -81,4 +81,6 @@ def _remains_of(table: Table, now: float) -> Table:
         stream_attachments=table.stream_attachments,
         region=table.region,
         origins=table.origins,
+        encryption=table.encryption,
+        key_refusal=table.key_refusal,
     )

@@ -53,7 +53,7 @@ async def start_restore(
     if job is None:
         _check_free(name, table_id, backup_arn, context)
         new = Job(RESTORE, 0, name, now).with_details(Restore(source, definition, summary))
-        await _create_table(new, restore_job_id(table_id), context)
+        await _create_table(new, restore_job_id(table_id), context, inherits_key="SSESpecificationOverride" not in body)
         job = await catalog.changes.change_record(JOBS, restore_job_id(table_id), lambda stored: stored or new) or new
     elif not (job.running or job.table):
         raise _exists(name)
@@ -61,12 +61,12 @@ async def start_restore(
     return orjson.dumps({"TableDescription": _description(restore, context)})
 
 
-async def _create_table(job: Job, job_id: str, context: RequestContext) -> None:
+async def _create_table(job: Job, job_id: str, context: RequestContext, *, inherits_key: bool) -> None:
     """The table and its job are one change, so a restore that is refused cannot start later."""
     restore = job.details(Restore)
     try:
         record = CatalogRecord(JOBS.key(job_id), JOBS.encode(job))
-        await context.catalog.changes.create_table(while_loading(restore.definition), record)
+        await context.catalog.changes.create_table(while_loading(restore.definition), record, inherits_key=inherits_key)
     except ApiError as error:
         if error.type == "ResourceInUseException":
             raise _exists(restore.definition.name) from None

@@ -13,6 +13,7 @@ from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, ListFaults, NodeLocation
 from trizone.cluster.faults.model import PATH, REQUEST_KINDS, TRIGGER_KINDS, Fault, FaultError, FaultStatus, fault_from
 from trizone.cluster.requests.executor import Executor
+from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Operation, Planner
@@ -33,8 +34,14 @@ class RouterFaults:
     """`active`: a fault may affect requests. The methods that take or return faults raise FaultError."""
 
     def __init__(
-        self, agent: FaultAgent, catalog: RouterCatalog, executor: Executor, operations: Mapping[str, Operation]
+        self,
+        agent: FaultAgent,
+        catalog: RouterCatalog,
+        executor: Executor,
+        operations: Mapping[str, Operation],
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self.active = False
         self.events = InjectedEvents()
         self.batches = BatchFaults(agent)
@@ -52,6 +59,8 @@ class RouterFaults:
         self._state = msgspec.structs.replace(state, faults=faults)
         self.active = bool(faults or state.iterators)
         self.batches.apply(state)
+        known, now = self._catalog.disabled_keys, self._clock.wall()
+        self._catalog.disabled_keys = {each.table: known.get(each.table, now) for each in state.of_kind("key-disabled")}
         self.events.keep_only(self._catalog.find)
 
     def wrap(self, operation: Operation, drop_reply: Callable[[], None]) -> Planner:

@@ -15,6 +15,7 @@ from trizone.router.api import Operation
 from trizone.router.faults.matching import FITS, is_on_items
 
 _FEATURES = {
+    "key-disabled": Feature.ENCRYPTION,
     **dict.fromkeys(TRIGGER_KINDS, Feature.TRIGGERS),
     **dict.fromkeys(("region-latency", "write-conflict"), Feature.STRONG_REGIONS),
 }

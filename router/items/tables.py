@@ -20,7 +20,7 @@ def with_table(context: RequestContext, name: str, make_plan: Callable[[Table], 
         own_table_name(name, context.region, context.account_id)
     table = context.catalog.find(name)
     if table is not None:
-        return make_plan(table)
+        return make_plan(context.catalog.check_key(table))
 
     async def after_refresh() -> bytes:
         await context.catalog.refresh()
@@ -33,7 +33,9 @@ def with_tables(context: RequestContext, names: Sequence[str], make_plan: Callab
     """The plan that `make_plan` makes for several tables, by the names or ARNs given. As `with_table`."""
     for name in names:
         own_table_name(name, context.region, context.account_id)
-    tables = {name: table for name in names if (table := context.catalog.find(name)) is not None}
+    tables = {
+        name: context.catalog.check_key(table) for name in names if (table := context.catalog.find(name)) is not None
+    }
     if len(tables) == len(names):
         return make_plan(tables)
 

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import orjson
 
 from trizone.dynamo.errors import ApiError, unavailable
+from trizone.router.catalog import TableLockedError
 from trizone.router.context import RequestContext
 from trizone.router.stacks.losses import TableLoss
 from trizone.router.stacks.model import StackResource
@@ -100,6 +101,7 @@ class StackCalls:
             except ApiError as error:
                 now, is_outage = clock.boottime(), error.status >= 500
                 is_busy = error.type in _BUSY_TYPES or any(text in error.message for text in _BUSY_TEXTS)
+                is_busy |= isinstance(error, TableLockedError)
                 if not ((is_outage and now < answered + OUTAGE_S) or (is_busy and now < began + BUSY_S)):
                     raise
                 answered = answered if is_outage else now

@@ -23,7 +23,7 @@ from trizone.templates.kinds import TABLE
 
 FUTURE_LABEL: Final = "1970-01-01T00:00:00.000"
 """Stands for the label of a stream that a plan has yet to enable."""
-_NOT_PER_REPLICA: Final = ("SSESpecification", "OnDemandThroughput")
+_NOT_PER_REPLICA: Final = ("OnDemandThroughput",)
 PROTECTED: Final = (
     "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
 )

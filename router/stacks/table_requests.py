@@ -302,7 +302,7 @@ def _attach(state: TableState, arn: str, current: Attachments, part: Callable[[D
 
 
 def new_replicas(state: TableState) -> Requests:
-    """Replicas, and their own read units. Those of a strongly consistent table come in one request."""
+    """Replicas, with their own read units and keys. Those of a strongly consistent table come in one request."""
     together = []
     for region, replica in state.wanted.get("Replicas", {}).items():
         units = replica.get(_UNITS, {}).get("ReadCapacityUnits")
@@ -310,13 +310,17 @@ def new_replicas(state: TableState) -> Requests:
         change: dict[str, Any] = {"RegionName": region}
         if is_fixed:
             change["ProvisionedThroughputOverride"] = {"ReadCapacityUnits": units}
+        if key := _encryption(replica).get("KMSMasterKeyId", ""):
+            change["KMSMasterKeyId"] = key
+        has_other_key = bool(key) and not state.live.replica_keys.get(region, "").endswith(key)
+        has_other_units = is_fixed and units != state.live.read_overrides.get(region)
         if not is_replica(state.live, region):
             if state.resource.touches(lambda each: region in each.get("Replicas", ())):  # noqa: B023 - called at once
                 if MODE in state.wanted:
                     together.append({"Create": change})
                 else:
                     yield state.request(ReplicaUpdates=[{"Create": change}])
-        elif is_fixed and units != state.live.read_overrides.get(region) and state.touches("Replicas"):
+        elif (has_other_units or has_other_key) and state.touches("Replicas"):
             yield state.request(ReplicaUpdates=[{"Update": change}])
     if together:
         witnesses = _witness_updates("Create", state.wanted.get(WITNESSES, ()))

@@ -1,19 +1,17 @@
-"""SSESpecification: which KMS key a table names. Trizone keeps and shows it.
+"""SSESpecification: which KMS key a table names. Auto-admin looks it up, if there is a key service.
 
 Rules and texts: DDB-TABLE-018, 031, 044, 047, 082 and 442. All functions raise ValidationException.
 """
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any
 
+from trizone.cluster.encryption.key_states import AWS_KEY, aws_managed_key
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError, validation
 from trizone.router.tables.table_checks import INVALID
-
-AWS_KEY: Final = "alias/aws/dynamodb"
 
 
 def key_of(specification: Mapping[str, Any] | None, region: str, account_id: str = DEFAULT_ACCOUNT_ID) -> str:
@@ -55,9 +53,7 @@ def _arn(key: str, region: str, account_id: str) -> str:
 
 def _resolved(arn: str) -> str:
     """Replace the alias of the AWS managed key with a key id, which is constant for a region and an account."""
-    if not arn.endswith(f":{AWS_KEY}"):
-        return arn
-    return f"{arn.removesuffix(AWS_KEY)}key/{uuid.uuid5(uuid.NAMESPACE_URL, arn)}"
+    return aws_managed_key(arn) if arn.endswith(f":{AWS_KEY}") else arn
 
 
 def _invalid(text: str) -> ApiError:

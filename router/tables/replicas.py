@@ -12,18 +12,19 @@ from typing import Any, Final
 
 import msgspec
 
+from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.regions import PRESENT, made_global, next_since, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import Journal, RegionReplica, Table
 from trizone.router.tables import table_checks as checks
 from trizone.router.tables.description_parts import warm_throughput
+from trizone.router.tables.encryption import key_of
 from trizone.router.tables.stream_definitions import changed_streams
 from trizone.router.tables.table_checks import INVALID
 
 ACTIONS: Final = ("Create", "Update", "Delete", "Disassociate")
 OVERRIDES: Final = (
-    "KMSMasterKeyId",
     "OnDemandThroughputOverride",
     "GlobalSecondaryIndexes",
     "TableClassOverride",
@@ -51,6 +52,7 @@ _SHARED: Final = (
     "global_version",
     "scaling",
     "read_overrides",
+    "replica_keys",
 )
 
 
@@ -67,7 +69,7 @@ def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> 
             raise checks.not_supported("Disassociate")
         wanted = update[given[0]]
         checks.refuse(wanted, OVERRIDES)
-        if given == ["Update"] and READ_OVERRIDE not in wanted:
+        if given == ["Update"] and not wanted.keys() & {READ_OVERRIDE, "KMSMasterKeyId"}:
             raise validation(NO_ACTIONS)
         named.append(wanted["RegionName"])
     for name in named:
@@ -88,23 +90,33 @@ def with_replica_updates(
     now: float,
     *,
     needs_stream: bool = True,
+    account_id: str = DEFAULT_ACCOUNT_ID,
 ) -> Table:
     """Apply the replica updates to the table. `regions` are all available regions."""
     for update in updates:
         if (wanted := update.get("Create")) is not None:
             table = with_replica(table, wanted["RegionName"], region, regions, now, needs_stream=needs_stream)
-            table = _with_read_override(table, wanted)
+            table = _with_key(_with_read_override(table, wanted), wanted, account_id)
         elif (wanted := update.get("Update")) is not None:
-            table = _with_read_override(table, wanted)
+            if not is_replica(table, wanted["RegionName"]):
+                raise replica_not_found(table, wanted["RegionName"])
+            table = _with_read_override(table, wanted) if READ_OVERRIDE in wanted else table
+            table = _with_key(table, wanted, account_id) if "KMSMasterKeyId" in wanted else table
         elif (wanted := update.get("Delete")) is not None:
             table = without_replica(table, wanted["RegionName"], region, now)
     return table
 
 
+def _with_key(table: Table, wanted: Mapping[str, Any], account_id: str) -> Table:
+    region = wanted["RegionName"]
+    keys = {other: key for other, key in table.replica_keys.items() if other != region}
+    if key := wanted.get("KMSMasterKeyId"):
+        keys[region] = key_of({"SSEType": "KMS", "KMSMasterKeyId": key}, region, account_id)
+    return msgspec.structs.replace(table, replica_keys=keys)
+
+
 def _with_read_override(table: Table, wanted: Mapping[str, Any]) -> Table:
     region, units = wanted["RegionName"], wanted.get(READ_OVERRIDE, {}).get("ReadCapacityUnits")
-    if not is_replica(table, region):
-        raise replica_not_found(table, region)
     overrides = {other: read for other, read in table.read_overrides.items() if other != region}
     if units is not None:
         if table.billing == "PAY_PER_REQUEST":
@@ -225,6 +237,7 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         {"RegionName": replica.region, "ReplicaStatus": status_in(table, replica)}
         | _indexes(table)
         | _override(table, replica.region)
+        | ({"KMSMasterKeyId": key} if (key := table.replica_keys.get(replica.region)) else {})
         for replica in others(table)
     ]
     reason = table.ended_journal.failure if table.ended_journal else ""

@@ -83,7 +83,9 @@ def with_regions(table: Table, body: Mapping[str, Any], context: RequestContext)
         )
     if table.journal is not None and (removed or witnesses):
         return _dissolved(table, table.journal, removed, witnesses, now)
-    return replicas.with_replica_updates(table, updates, context.region, context.catalog.regions, now)
+    return replicas.with_replica_updates(
+        table, updates, context.region, context.catalog.regions, now, account_id=context.account_id
+    )
 
 
 def _check_no_replicas(table: Table, *, is_strict: bool) -> None:
@@ -110,7 +112,13 @@ def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> 
     if context.settings is not None and not context.settings.replicators:
         raise validation(f"{MODE} STRONG needs the setting `replicators` in the routers of every region.")
     table = replicas.with_replica_updates(
-        table, body["ReplicaUpdates"], context.region, regions, context.clock.wall(), needs_stream=False
+        table,
+        body["ReplicaUpdates"],
+        context.region,
+        regions,
+        context.clock.wall(),
+        needs_stream=False,
+        account_id=context.account_id,
     )
     return with_journal(table, 1 + context.random.below(2**63 - 1), "".join(witnesses))
 

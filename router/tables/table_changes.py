@@ -21,6 +21,7 @@ _GATED_MEMBERS = {
     Feature.AUTO_SCALING: ("scaling", "read_overrides"),
     Feature.THROTTLING: ("insights",),
     Feature.STACKS: ("replica_requests",),
+    Feature.ENCRYPTION: ("replica_keys",),
 }
 
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 from msgspec.structs import replace
 
 from trizone.cluster.archive.records import RESTORE
+from trizone.cluster.encryption.key_states import INACCESSIBLE
 from trizone.dynamo.errors import ApiError, access_denied, resource_in_use, table_not_found, validation
 from trizone.dynamo.table import Table
 from trizone.router.catalog import table_name
@@ -48,6 +50,22 @@ async def find_table(name: str, context: RequestContext, *, restoring: bool = Fa
     if table is None or (table.loading == RESTORE and not restoring):
         raise table_not_found(name)
     return table
+
+
+async def find_unlocked_table(name: str, context: RequestContext) -> Table:
+    """Like `find_table`, for an operation that needs the table's key."""
+    return context.catalog.check_key(await find_table(name, context))
+
+
+def show_key_state(description: dict[str, Any], table: Table, context: RequestContext) -> None:
+    """Amend the description of a table whose key has been refused for long enough. SSEDescription stays ENABLED."""
+    refusal, delay = context.catalog.key_refusal(table), context.settings and context.settings.inaccessible_status_delay
+    if refusal is None or (delay and context.clock.wall() < refusal.since + delay):
+        return
+    if description["TableStatus"] == "ACTIVE":
+        description["TableStatus"] = INACCESSIBLE
+    if "SSEDescription" in description:
+        description["SSEDescription"]["InaccessibleEncryptionDateTime"] = round(refusal.since, 3)
 
 
 async def look_up(name: str, context: RequestContext) -> Table | None:

@@ -141,6 +141,8 @@ class MappingHost:
         self, mapping: EventSourceMapping, shard_id: str, position: str, limit: int, wait_ms: int = 0
     ) -> tuple[ShardPage, Callable[[storage_pb2.StreamRecord], dict[str, Any]]]:
         table, stream = await self.stream(mapping)
+        if refusal := self.context.catalog.key_refusal(table):
+            raise unavailable(refusal.message)  # it passes, so the consumer keeps trying at short intervals
         if (shard := self._shards.get(shard_id)) is None:
             found = await find_shard(shard_id, table, stream, self.context)
             if found is None:

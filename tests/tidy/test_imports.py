@@ -88,7 +88,7 @@ PURE = {
     "router/reads": "index_wait",
     "router/shapes": "",
     "router/streams": "",
-    "router/tables": "encryption",
+    "router/tables": "",
     "router/transactions": "coordinator keep_alive",
     "storagenode/capacity": "reporter",
     "storagenode/state": "",

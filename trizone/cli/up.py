@@ -103,6 +103,10 @@ def _add_options(up: Parser) -> None:
         metavar="NAME=VALUE",
         help="a setting of docs/running/configuration.md, for all processes that have it; may be repeated",
     )
+    up.add_argument("--encrypt", action="store_true", help="encrypt all tables on disk, with a key file; stays so")
+    up.add_argument(
+        "--encryption-key-file", type=Path, metavar="FILE", help="of --encrypt, which it implies (in ~/.config/trizone)"
+    )
     up.add_argument("--tls", action="store_true", help="mutual TLS between processes, HTTPS for clients; stays so")
 
 
@@ -195,6 +199,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         credentials=arguments.credentials,
         key_file=arguments.key_file,
         tls=arguments.tls,
+        encrypt=arguments.encrypt,
+        encryption_key_file=arguments.encryption_key_file,
         settings=dict(arguments.set),
         host=arguments.host,
         detach=arguments.detach,

@@ -194,6 +194,7 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         replica_requests={},
         replica_answers={},
         answered_stamps={},
+        sse_key=told.replica_keys.get(region, told.sse_key),
         throughput=msgspec.structs.replace(told.throughput, read=told.read_overrides.get(region, told.throughput.read)),
         global_indexes=tuple(
             msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False)
@@ -203,6 +204,11 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         streams=told.streams[-1:] if told.stream is not None else (),
     )
     return with_entries(made, [replica for replica in told.replicas if replica.region != region])
+
+
+def without_keys(table: Table) -> Table:
+    """The table as other regions hear of it. Each has data keys of its own."""
+    return msgspec.structs.replace(table, encryption=None, key_refusal=None) if table.encryption else table
 
 
 def settings_of(table: Table) -> ReplicaSettings:

@@ -248,6 +248,10 @@ class TableKeys(Base, frozen=True):
     """The ARN of the key that wraps them."""
     context: dict[str, str]
     data_keys: tuple[DataKey, ...]
+    chosen: str = ""
+    """The table's `sse_key` for which `master` was chosen."""
+    service: str = ""
+    """The name of the setting that configured the key service."""
 
 
 class KeyRefusal(Base, frozen=True):
@@ -335,6 +339,8 @@ class Table(Base, frozen=True):
     scaling: tuple[ScalableTarget, ...] = ()
     read_overrides: dict[str, int] = {}
     """The ProvisionedThroughputOverride of each region that has one."""
+    replica_keys: dict[str, str] = {}
+    """The KMSMasterKeyId of each region that has its own, as an ARN."""
     replica_requests: dict[str, ReplicaRequest] = {}
     """This region's unanswered request to each other region."""
     replica_answers: dict[str, ReplicaAnswer] = {}

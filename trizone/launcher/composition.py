@@ -221,7 +221,7 @@ def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:
     path = directory.config / f"{member.name}.toml"
     head = f"# Written by `trizone up` at every start.\n# trizone {member.record.role} --config {path.name}\n"
     content = head.encode() + format_settings(member.settings)
-    if member.settings.s3_secret_access_key or getattr(member.settings, "trigger_secret_access_key", ""):
+    if any(getattr(member.settings, f"{each}_secret_access_key", "") for each in ("s3", "trigger", "kms")):
         path.touch(0o600)
         path.chmod(0o600)
     if not path.exists() or path.read_bytes() != content:  # a restart has to work on a full disk

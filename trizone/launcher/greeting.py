@@ -24,6 +24,7 @@ class Started:
     enforces: bool
     certificates: Path | None
     console: str = ""
+    encryption_key_file: str = ""
 
 
 def greeting(cluster: Started, options: UpOptions) -> str:
@@ -40,6 +41,7 @@ def greeting(cluster: Started, options: UpOptions) -> str:
         "    import boto3\n"
         f'    dynamodb = boto3.resource("dynamodb", endpoint_url="{cluster.endpoint}", '
         f'region_name="{cluster.region}"{keys})',
+        _encryption([cluster], options),
         _archive(options),
         _next_steps(["status"], cluster.data, options),
     )
@@ -54,6 +56,7 @@ def regions_greeting(clusters: Sequence[Started], options: UpOptions) -> str:
         "\n".join(f"The console is at {each.console}  (region {each.region})" for each in clusters if each.console),
         "A table gets a replica in another region by UpdateTable with ReplicaUpdates.",
         _access(clusters, options),
+        _encryption(clusters, options),
         _archive(options),
         _next_steps(["regions", "status"], first.data.parent if len(clusters) > 1 else first.data, options),
     )
@@ -76,6 +79,13 @@ def _access(clusters: Sequence[Started], options: UpOptions) -> str:
         "Requests must be signed. If you have no user yet, create one and export the two variables that this prints:",
         "\n".join(creating),
     )
+
+
+def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
+    files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
+    if not files or options.ephemeral:
+        return files and "All tables are encrypted."
+    return f"All tables are encrypted with the keys in {files}\nKeep a copy: without it, all data and backups are lost."
 
 
 def _archive(options: UpOptions) -> str:

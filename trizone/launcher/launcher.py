@@ -15,6 +15,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -40,6 +41,7 @@ from trizone.launcher.composition import (
     write_settings,
 )
 from trizone.launcher.console import ConsoleListener
+from trizone.launcher.encryption import SETTING, with_key_file
 from trizone.launcher.greeting import Started, greeting
 from trizone.launcher.log_tail import LogTail, follow
 from trizone.launcher.node_faults import serve_node_faults
@@ -99,6 +101,7 @@ def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFil
         cluster = ClusterFile(cluster_id(SystemRandom()), region, zones_of(region), options.nodes_per_zone or 1)
         cluster.auth, cluster.auto_admins = options.auth or "off", options.auto_admins or 1
         cluster.tls = options.tls
+        cluster = with_key_file(directory, cluster, options)
         directory.write_cluster(cluster)
         return cluster
     if options.region not in (None, cluster.region):
@@ -113,12 +116,11 @@ def found_or_founded(directory: DataDirectory, options: UpOptions) -> ClusterFil
         raise CommandError(
             f"The cluster in {directory} has {cluster.auto_admins} auto-admins; they cannot be taken away here."
         )
-    auth = options.auth or cluster.auth
-    tls = options.tls or cluster.tls
-    if (wanted, admins, auth, tls) != (cluster.nodes_per_zone, cluster.auto_admins, cluster.auth, cluster.tls):
-        cluster.nodes_per_zone, cluster.auto_admins, cluster.auth, cluster.tls = wanted, admins, auth, tls
-        directory.write_cluster(cluster)
-    return cluster
+    auth, tls = options.auth or cluster.auth, options.tls or cluster.tls
+    changed = replace(cluster, nodes_per_zone=wanted, auto_admins=admins, auth=auth, tls=tls)
+    if (changed := with_key_file(directory, changed, options)) != cluster:
+        directory.write_cluster(changed)
+    return changed
 
 
 class Launcher:
@@ -161,6 +163,7 @@ class Launcher:
             self._host,
         )
         settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
+        self._encryption_key_file = settings[SETTING] = cluster.encryption_key_file
         if options.ephemeral:
             settings["ephemeral"] = "true"
         self._enforces = settings.get("auth", self._access.auth) == "enforce"
@@ -204,7 +207,14 @@ class Launcher:
         nodes = sum(process.role == "storagenode" for process in self._run.processes)
         console = self._console.link if self._console else ""
         return Started(
-            self.region, self.endpoint, self._directory.path, nodes, self._enforces, self._certificates, console
+            self.region,
+            self.endpoint,
+            self._directory.path,
+            nodes,
+            self._enforces,
+            self._certificates,
+            console,
+            self._encryption_key_file,
         )
 
     def _say(self, line: str) -> None:

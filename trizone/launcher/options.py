@@ -55,6 +55,8 @@ class UpOptions:
     credentials: Path | None = None
     key_file: Path | None = None
     tls: bool = False  # stays on for later starts
+    encrypt: bool = False  # likewise
+    encryption_key_file: Path | None = None
     settings: Mapping[str, str] = field(default_factory=dict)
     """Settings from docs/running/configuration.md, applied to every process that has them."""
     host: str = HOST
@@ -99,7 +101,11 @@ def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
 
 
 def _check_encoding(options: UpOptions, folders: Sequence[Path]) -> None:
-    paths = [str(path.absolute()) for path in (*folders, options.credentials, options.key_file) if path]
+    paths = [
+        str(path.absolute())
+        for path in (*folders, options.credentials, options.key_file, options.encryption_key_file)
+        if path
+    ]
     for text in (*paths, *options.settings.values()):
         try:
             text.encode()

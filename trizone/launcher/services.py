@@ -46,6 +46,15 @@ RESTART_S = 0.5
 """How long a service stays down after an essential task failed, as a process does until the launcher restarts it."""
 SEGMENT_BYTES = 4 << 20
 """Smaller than a real node's: a test writes little and wants to start at once."""
+KEY_SETTINGS = (
+    "encryption_key_file",
+    "kms_endpoint",
+    "kms_default_key",
+    "kms_access_key_id",
+    "kms_secret_access_key",
+    "key_check_interval",
+)
+"""Those of `router_settings` that all services get."""
 
 _log = logging.getLogger(__name__)
 
@@ -73,10 +82,11 @@ class Services:
         """
         self._region = region
         self._folder = folder
-        self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **node_settings}
+        of_keys = {name: value for name, value in (router_settings or {}).items() if name in KEY_SETTINGS}
+        self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **of_keys, **node_settings}
         named = {name: value for name, value in (router_settings or {}).items() if name.startswith(("archive", "s3_"))}
         self._storage_settings: dict[str, Any] = {"archive": (folder / "archive").absolute().as_uri(), **named}
-        self._admin_settings = {**self._storage_settings, **(admin_settings or {})}
+        self._admin_settings = {**self._storage_settings, **of_keys, **(admin_settings or {})}
         self._router_settings = router_settings or {}
         self._running: dict[str, AsyncExitStack] = {}  # by node name; closing a stack kills its node
         self._replicator_settings = replicator

@@ -52,6 +52,9 @@ class ClusterFile:
     format: int = FORMAT
     auth: Auth = "off"
     tls: bool = False
+    encryption_key_file: str = ""
+    encryption_key: str = ""
+    """The id of that file's default key, which tells the file from others."""
 
 
 @dataclass

@@ -61,7 +61,9 @@ async def change_table(catalog: RegionCatalog, name: str, change: Callable[[Tabl
         if changed == record.table:
             return changed
         try:
-            await catalog.changes.update_table(name, encode_table(changed), record.table.schema_version, record.version)
+            await catalog.changes.update_table(
+                name, encode_table(changed), record.table.schema_version, record.version, inherits_key=True
+            )
         except Conflict:
             await asyncio.sleep(PAUSE_SECONDS)
             await catalog.refresh()

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from hashlib import blake2b
 
 from trizone.cluster.wire import regions_pb2
+from trizone.dynamo.regions import without_keys
 from trizone.dynamo.table import Table, decode_table, encode_table
 
 
@@ -16,7 +17,9 @@ class AdvertisedTables:
     """This region's table definitions in wire form."""
 
     def __init__(self, tables: Iterable[Table]) -> None:
-        self.states = [regions_pb2.TableState(name=table.name, definition=encode_table(table)) for table in tables]
+        self.states = [
+            regions_pb2.TableState(name=table.name, definition=encode_table(without_keys(table))) for table in tables
+        ]
         digest = blake2b(digest_size=16)
         for state in self.states:
             digest.update(len(state.definition).to_bytes(4, "big") + state.definition)

@@ -29,6 +29,7 @@ from trizone.dynamo.regions import (
     with_entries,
     with_entry,
     with_state,
+    without_keys,
 )
 from trizone.dynamo.table import RegionReplica, Table, decode_table, encode_table, label_at
 from trizone.replicator.catalog import RegionCatalog, change_table
@@ -134,7 +135,9 @@ class RegionMembership:
         # With the source's label, a replica that is added again would have the ARN of its predecessor's stream.
         streams = tuple(msgspec.structs.replace(stream, label=label_at(now), enabled=now) for stream in table.streams)
         try:
-            await self._catalog.changes.create_table(msgspec.structs.replace(table, created=now, streams=streams))
+            await self._catalog.changes.create_table(
+                msgspec.structs.replace(table, created=now, streams=streams), inherits_key=True
+            )
         except ApiError as error:
             return regions_pb2.JoinReply(error=error.message)
         _log.info("table %s is made here, as %s asked", told.name, request.region)
@@ -265,7 +268,9 @@ class RegionMembership:
     async def _ask_to_join(self, table: Table, entry: RegionReplica) -> None:
         if entry not in readers_of(table) or self.tombstones.pending(table.name, entry.region):
             return  # this table is being deleted, or the region still holds a replica of its predecessor
-        request = regions_pb2.JoinRequest(region=self._region, to_region=entry.region, definition=encode_table(table))
+        request = regions_pb2.JoinRequest(
+            region=self._region, to_region=entry.region, definition=encode_table(without_keys(table))
+        )
         reply = await self._peers.call(entry.region, "Join", request, regions_pb2.JoinReply)
         if reply.refused:
             _log.error("table %s has no replica in %s: %s", table.name, entry.region, reply.error)

@@ -54,10 +54,19 @@ def with_newer_settings(here: Table, told: Table) -> Table:
         on_demand_write=told.on_demand_write,
         warm_read=max(here.warm_read, told.warm_read),
         warm_write=max(here.warm_write, told.warm_write),
-        sse_key=told.sse_key,
+        sse_key=_key(here, told),
+        replica_keys=told.replica_keys,
         global_version=told.global_version,
         global_indexes=_indexes(here, told),
     )
+
+
+def _key(here: Table, told: Table) -> str:
+    """A region with a key of its own neither takes the key of another nor passes its own on."""
+    own = told.replica_keys.get(here.region)
+    if own is not None and own != here.replica_keys.get(here.region):
+        return own
+    return here.sse_key if own is not None or told.region in told.replica_keys else told.sse_key
 
 
 def _table_units(here: Table, told: Table) -> Throughput:

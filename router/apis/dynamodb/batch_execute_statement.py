@@ -109,6 +109,7 @@ def _prepare(member: _Member, context: RequestContext, index: int) -> None:
     if member.table is None or member.statement is None:
         return
     try:
+        context.catalog.check_key(member.table)
         if isinstance(member.statement, Select):
             member.call = _get(member, member.statement, member.table, context)
         else:

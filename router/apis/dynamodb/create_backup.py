@@ -21,7 +21,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         await context.catalog.refresh()
-        table = await find_backup_source(body["TableName"], context)
+        table = context.catalog.check_key(await find_backup_source(body["TableName"], context))
         if not context.catalog.topology.enabled(Feature.ARCHIVE):
             raise unavailable("Backups need the new version on every process: finish the upgrade, then try again")
         await catch_up(table, context)

@@ -20,7 +20,7 @@ from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Work
 from trizone.router.tables.index_description import Counts
 from trizone.router.tables.table_description import describe
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.table_lookup import find_table, show_key_state
 from trizone.router.tables.warm_throughput import show_warming
 
 STATISTICS_SECONDS = 1.0
@@ -48,6 +48,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             global_indexes=global_indexes,
         )
         show_warming(description, table, context.catalog.topology)
+        show_key_state(description, table, context)
         return orjson.dumps({"Table": description | restore_summary(table, context)})
 
     return Work(run)
@@ -55,7 +56,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 async def counts(table: Table, context: RequestContext) -> tuple[int, int, dict[str, Counts]]:
     """Items, their size in DynamoDB's bytes, and what each local index holds, by name; over all partitions."""
-    if table.status in ("CREATING", "DELETING"):
+    if table.status in ("CREATING", "DELETING") or table.key_refusal:
         return 0, 0, {}
     replies = await fan_out(context.executor, table.id, lambda partition: _statistics(table, partition, context))
     local_indexes = {

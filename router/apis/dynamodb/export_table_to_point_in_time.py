@@ -39,7 +39,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             table = await look_up(name, context)
             if table is None or table.status == "CREATING":
                 raise ApiError("TableNotFoundException", f"Table not found: {body['TableArn']}")
-            await catch_up(table, context)
+            await catch_up(context.catalog.check_key(table), context)
             source = await export_source(body, table, context)
             job = await start_job(EXPORT, request, table, context, _selection(body, table, context), source)
         if job.details(Transfer).request != request:

@@ -12,7 +12,7 @@ from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.contributor_insights import find_index, summary, with_insights
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.table_lookup import find_unlocked_table
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -21,7 +21,9 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     async def run() -> bytes:
         now = context.clock.wall()
         table = await change_table(
-            lambda: find_table(body["TableName"], context), lambda table: with_insights(table, body, now), context
+            lambda: find_unlocked_table(body["TableName"], context),
+            lambda table: with_insights(table, body, now),
+            context,
         )
         return orjson.dumps(summary(table, find_index(table, body.get("IndexName")), now))
 

@@ -27,7 +27,7 @@ from trizone.router.tables.strong import check_strong_request, is_founding, regi
 from trizone.router.tables.table_changes import change_table
 from trizone.router.tables.table_checks import INVALID
 from trizone.router.tables.table_description import describe
-from trizone.router.tables.table_lookup import check_idle, find_table
+from trizone.router.tables.table_lookup import check_idle, find_table, show_key_state
 from trizone.router.tables.update_rules import check_changes, with_class
 from trizone.router.tables.warm_throughput import show_warming, with_warmth
 
@@ -55,6 +55,8 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
         def change(table: Table) -> Table:
             before[:] = [table]
+            if "SSESpecification" in body:
+                context.catalog.check_key(table)
             return changed_table(table, body, context)
 
         changed = await change_table(lambda: find_table(body["TableName"], context), change, context)
@@ -62,6 +64,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             being_updated(before[0], changed, body), context.region, context.account_id, context.clock.wall()
         )
         show_warming(description, changed, context.catalog.topology)
+        show_key_state(description, changed, context)
         return orjson.dumps({"TableDescription": description})
 
     return Work(run)
@@ -103,6 +106,8 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
         table = with_class(table, body["TableClass"], now)
     if "SSESpecification" in body:
         changes["sse_key"] = changed_key(table.sse_key, body["SSESpecification"], context.region, context.account_id)
+        if table.region in table.replica_keys:
+            changes["replica_keys"] = table.replica_keys | {table.region: changes["sse_key"]}
     changed = msgspec.structs.replace(table, **changes)
     changed = with_regions(changed, body, context)
     return with_shared_changes(before, changed, now)

@@ -14,7 +14,7 @@ from trizone.router.plan import Plan, Work
 from trizone.router.tables.replicas import with_shared_changes
 from trizone.router.tables.strong import NO_TIME_TO_LIVE
 from trizone.router.tables.table_changes import change_table
-from trizone.router.tables.table_lookup import find_table
+from trizone.router.tables.table_lookup import find_unlocked_table
 
 CHANGE_SECONDS_MIN = 1_860
 """Between two changes of a table's time to live. The guide says an hour; DynamoDB was seen to wait for 1,812 to 1,872 s
@@ -28,7 +28,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     async def run() -> bytes:
         now = context.clock.wall()
         await change_table(
-            lambda: find_table(body["TableName"], context),
+            lambda: find_unlocked_table(body["TableName"], context),
             lambda table: with_shared_changes(table, changed_table(table, wanted, now), now),
             context,
         )

@@ -34,6 +34,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         table, stream = await find_stream(arn, context)
         if table.id != iterator.table:
             raise resource_not_found(f"Requested resource not found: Stream: {arn} not found")
+        context.catalog.check_key(table)
         shard, limit = (iterator.partition, iterator.shard), body.get("Limit", RECORDS_MAX)
         page = await read_shard(table, stream, shard, iterator.place, limit, context)
         if page.trimmed:

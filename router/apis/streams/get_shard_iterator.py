@@ -43,6 +43,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
     async def run() -> bytes:
         table, stream = await find_stream(body["StreamArn"], context)
+        context.catalog.check_key(table)
         arn = body["StreamArn"]
         found = await find_shard(body["ShardId"], table, stream, context)
         if found is None:

@@ -16,7 +16,7 @@ from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found
 from trizone.dynamo.table import Index, KeySchema, Table
-from trizone.router.catalog import table_name
+from trizone.router.catalog import RouterCatalog, table_name
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, Plan, Single, carry_out
 
@@ -56,6 +56,8 @@ class PlanCatalog:
     """A catalog with the tables above; `later` ones turn up with a refresh."""
 
     regions = ("us-east-1", "eu-west-1")
+    disabled_keys = RouterCatalog.disabled_keys
+    key_refusal, check_key = RouterCatalog.key_refusal, RouterCatalog.check_key
 
     def __init__(self, *later: Table) -> None:
         self.topology: Topology = topology({1: "n1:1", 2: "n2:1", 3: "n3:1"}, TABLES, PARTITIONS)

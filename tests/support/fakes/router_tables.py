@@ -17,7 +17,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
-from trizone.router.catalog import table_name
+from trizone.router.catalog import RouterCatalog, table_name
 from trizone.router.context import RequestContext
 from trizone.router.plan import Call, carry_out
 
@@ -36,6 +36,8 @@ class Catalog:
 
     feature_level = SUPPORTED_LEVEL
     regions: tuple[str, ...] = ("us-east-1", "eu-west-1", "sa-east-1")
+    disabled_keys = RouterCatalog.disabled_keys
+    key_refusal, check_key = RouterCatalog.key_refusal, RouterCatalog.check_key
 
     def __init__(self, *tables: Table, later: tuple[Table, ...] = (), conflicts: int = 0) -> None:
         self.later, self.conflicts = later, conflicts

@@ -30,23 +30,33 @@ class CatalogChanges:
         self._catch_up = catch_up
         self._records = RecordClient(admin, cluster_id)
 
-    async def create_table(self, table: Table, record: CatalogRecord | None = None) -> Table:
+    async def create_table(
+        self, table: Table, record: CatalogRecord | None = None, *, inherits_key: bool = False
+    ) -> Table:
         """Create `table`, whose id auto-admin assigns. Returns the catalog's version once this process sees it.
 
         A new `record` is stored in the same change, except by release 288832b. Raises ApiError: auto-admin's, or
-        `ServiceUnavailable` when none answers.
+        `ServiceUnavailable` when none answers. `inherits_key`: see `TableRequest`.
         """
         wire = None if record is None else record_to_wire(record)
-        request = admin_pb2.TableRequest(name=table.name, definition=encode_table(table), record=wire)
+        request = admin_pb2.TableRequest(
+            name=table.name, definition=encode_table(table), record=wire, inherits_key=inherits_key
+        )
         reply = await self._submit("Admin/CreateTable", request)
         return table_from_wire(reply.table).table
 
-    async def update_table(self, name: str, definition: bytes, schema_version: int, table_version: int = 0) -> Table:
+    async def update_table(
+        self, name: str, definition: bytes, schema_version: int, table_version: int = 0, *, inherits_key: bool = False
+    ) -> Table:
         """Replace the table's definition by compare-and-set on `schema_version` and, unless 0, the record's version.
         Raises as `create_table` does, and Conflict if either version has changed.
         """
         request = admin_pb2.TableRequest(
-            name=name, definition=definition, schema_version=schema_version, table_version=table_version
+            name=name,
+            definition=definition,
+            schema_version=schema_version,
+            table_version=table_version,
+            inherits_key=inherits_key,
         )
         reply = await self._submit("Admin/UpdateTable", request)
         return table_from_wire(reply.table).table

@@ -84,6 +84,7 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "slow-trigger": FaultKind("delay a trigger's batches", ("table", "next", *_TIMED), ("delay",)),
     "stale-reads": FaultKind("make eventually consistent reads lag", ("table", *_TIMED), ("lag",)),
     "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
+    "key-disabled": FaultKind("lock a table, or all, as a disabled KMS key does", ("table", *_TIMED)),
     "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
     "kill": FaultKind("kill a storage node and keep it down", _TIMED, ("node",)),
     "freeze": FaultKind("suspend a storage node and leave its connections open", _TIMED, ("node",)),

@@ -33,7 +33,7 @@ class WatchRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
-    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record")
+    __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +41,7 @@ class TableRequest(_message.Message):
     TABLE_VERSION_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONES_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
+    INHERITS_KEY_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     name: str
     definition: bytes
@@ -48,7 +49,8 @@ class TableRequest(_message.Message):
     table_version: int
     tombstones: _containers.RepeatedScalarFieldContainer[int]
     record: _common_pb2.KindRecord
-    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ...) -> None: ...
+    inherits_key: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., name: _Optional[str] = ..., definition: _Optional[bytes] = ..., schema_version: _Optional[int] = ..., table_version: _Optional[int] = ..., tombstones: _Optional[_Iterable[int]] = ..., record: _Optional[_Union[_common_pb2.KindRecord, _Mapping]] = ..., inherits_key: bool = ...) -> None: ...
 
 class TableReply(_message.Message):
     __slots__ = ("table", "epoch", "version", "error_type", "error_message", "not_leader", "leader", "in_doubt")
@@ -203,7 +205,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem")
     CATALOG_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
     ROUTERS_FIELD_NUMBER: _ClassVar[int]
@@ -211,6 +213,7 @@ class StatusReply(_message.Message):
     MEMBER_FIELD_NUMBER: _ClassVar[int]
     LOADS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    KEY_PROBLEM_FIELD_NUMBER: _ClassVar[int]
     catalog: _common_pb2.CatalogUpdate
     nodes: _containers.RepeatedCompositeFieldContainer[_node_pb2.Report]
     routers: _containers.RepeatedCompositeFieldContainer[_common_pb2.RouterRecord]
@@ -218,7 +221,8 @@ class StatusReply(_message.Message):
     member: MemberRecord
     loads: _containers.RepeatedCompositeFieldContainer[PartitionLoad]
     archive: ArchiveStatus
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
+    key_problem: str
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
     __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from")

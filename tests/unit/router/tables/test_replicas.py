@@ -129,8 +129,8 @@ REFUSED = [
     ),
     (
         on_demand(),
-        {"TableName": "abc", "ReplicaUpdates": [{"Create": {"RegionName": WEST, "KMSMasterKeyId": "k"}}]},
-        f"{INVALID}Trizone does not support KMSMasterKeyId yet",
+        {"TableName": "abc", "ReplicaUpdates": [{"Create": {"RegionName": WEST, "TableClassOverride": "STANDARD"}}]},
+        f"{INVALID}Trizone does not support TableClassOverride yet",
     ),
     (
         on_demand(),

@@ -1,0 +1,36 @@
+"""Changes the keys of tables, and their state, in the catalog. The tables of global indexes follow their base table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+import msgspec
+
+from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
+from trizone.cluster.catalog.topology import CatalogTable
+from trizone.dynamo.table import KeyRefusal, Table, TableKeys
+
+KeyChange = tuple[Table, TableKeys | None, KeyRefusal | None]
+"""A table as it was when its new keys and their state were found out, and those."""
+
+
+def with_keys(
+    catalog: Catalog, changes: Iterable[KeyChange], base: CatalogChange | None = None
+) -> CatalogChange | None:
+    """Add `changes` to the change `base`. A table whose keys have changed meanwhile is left out."""
+    topology, change = catalog.topology, base or next_change(catalog)
+    records = {record.table.id: record for record in change.update.tables}
+
+    def newest(table: int) -> Table | None:
+        return records[table].table if table in records else topology.table(table)
+
+    for before, keys, refusal in changes:
+        table = newest(before.id)
+        if table is None or table.encryption != before.encryption:
+            continue
+        for each in filter(None, (table, *(newest(index.table) for index in table.global_indexes))):
+            version = each.schema_version + (keys != each.encryption)
+            changed = msgspec.structs.replace(each, encryption=keys, key_refusal=refusal, schema_version=version)
+            records[each.id] = CatalogTable(changed, change.update.version)
+    return replace(change, update=replace(change.update, tables=tuple(records.values()))) if records else base

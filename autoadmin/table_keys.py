@@ -1,0 +1,215 @@
+"""Gives every table its data keys, wraps them again for another key, and records which keys the service refuses."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from trizone.autoadmin.adoption import Adoption
+from trizone.autoadmin.catalog.key_changes import KeyChange, with_keys
+from trizone.autoadmin.executor import Control
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.encryption.key_ring import KeyRing
+from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyUnreachableError
+from trizone.cluster.encryption.key_states import NOT_FOUND, aws_managed_key
+from trizone.cluster.features import Feature
+from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.random_source import RandomSource
+from trizone.cluster.settings import AutoAdminSettings, SettingsError
+from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.dynamo.table import DataKey, KeyRefusal, Table, TableKeys
+
+ROUND_S: Final = 1.0
+TABLES_PER_ROUND: Final = 16
+"""How many existing tables get keys at a time. Each then rewrites its stores."""
+
+_log = logging.getLogger(__name__)
+
+
+def service_setting(settings: AutoAdminSettings) -> str:
+    """The name of the setting that configures the key service, if one does."""
+    return next((name for name in ("kms_endpoint", "encryption_key_file") if getattr(settings, name)), "")
+
+
+class TableKeyControl:
+    """Without a `ring`, and until the cluster's feature level allows it, tables get no keys."""
+
+    def __init__(
+        self,
+        control: Control,
+        adoption: Adoption,
+        ring: KeyRing | None,
+        settings: AutoAdminSettings,
+        clock: Clock,
+        random: RandomSource,
+    ) -> None:
+        self._control, self._adoption, self._ring = control, adoption, ring
+        self._settings, self._clock, self._random = settings, clock, random
+        self._failure = ""
+        self._retry_at: dict[int, float] = {}
+
+    @property
+    def problem(self) -> str:
+        """Why the key service cannot be used, or a table gets no keys; empty if all is well."""
+        return (self._ring.problem if self._ring else "") or self._failure
+
+    async def check_start(self) -> None:
+        """Raises SettingsError if the settings name another key service or key file than the tables need."""
+        configured = service_setting(self._settings)
+        for keys in (table.encryption for table in _owners(self._control.topology) if table.encryption):
+            if keys.service and keys.service != configured:
+                raise SettingsError(f"This cluster's tables are encrypted, and need the setting {keys.service}.")
+            if self._ring is not None and self._settings.encryption_key_file:
+                try:
+                    with suppress(KeyRefusedError):
+                        await self._ring.service.unwrap(keys.master, keys.data_keys[-1].wrapped, keys.context)
+                except KeyUnreachableError as error:
+                    raise SettingsError(str(error)) from None
+
+    async def for_new_table(self, wanted: Table, *, inherits_key: bool) -> Table:
+        """The table with fresh keys, whatever keys it came with. Raises ApiError."""
+        table = replace(wanted, encryption=None, key_refusal=None)
+        if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+            return table
+        try:
+            if inherits_key:
+                return replace(table, encryption=await self._wrapped(table, await self._inherited(table)))
+            return await self._with_chosen_key(table)
+        except (KeyRefusedError, KeyUnreachableError) as error:
+            raise _api_error(error) from None
+
+    async def for_other_key(self, table: Table, key: str) -> Table | None:
+        """The table under a key that a client chose; None if there is no key service. Raises ApiError."""
+        if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+            return None
+        try:
+            return await self._with_chosen_key(replace(table, sse_key=key))
+        except (KeyRefusedError, KeyUnreachableError) as error:
+            raise _api_error(error) from None
+
+    async def run(self) -> None:
+        """Look after the keys of all tables while this member leads, until cancelled."""
+        if (ring := self._ring) is None:
+            return
+        changed = asyncio.Event()
+        ring.watchers.append(changed.set)
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(ROUND_S):
+                    await changed.wait()
+            changed.clear()
+            if not self._control.serving or self._adoption.needed:
+                ring.retain(())
+                self._failure = ""
+            elif self._control.topology.enabled(Feature.ENCRYPTION):
+                await self._commit(self._new_states(ring))
+                await self._commit(await self._new_keys())
+
+    async def _commit(self, changes: list[KeyChange]) -> None:
+        if changes and not self._adoption.needed:
+            await self._control.attempt(partial(with_keys, changes=changes))
+
+    def _new_states(self, ring: KeyRing) -> list[KeyChange]:
+        """Only a decision of the service changes a state."""
+        encrypted = [(table, table.encryption) for table in _owners(self._control.topology) if table.encryption]
+        ring.retain({keys.id for _, keys in encrypted})
+        changes: list[KeyChange] = []
+        for table, keys in encrypted:
+            message, known = ring.refusal(keys), table.key_refusal
+            if message is not None and (known is None or known.message != message):
+                _log.warning("table %s is locked: %s", _name(table), message)
+                changes.append((table, keys, KeyRefusal(known.since if known else self._clock.wall(), message)))
+            elif message is None and known is not None and ring.cipher(keys) is not None:
+                _log.info("the key of table %s is accepted again", _name(table))
+                changes.append((table, keys, None))
+        return changes
+
+    async def _new_keys(self) -> list[KeyChange]:
+        """Keys for the tables that have none, or whose key another region has changed."""
+        now, changes = self._clock.boottime(), list[KeyChange]()
+        due = [each for each in _owners(self._control.topology) if _needs_keys(each)]
+        self._retry_at = {each.id: self._retry_at.get(each.id, now) for each in due}
+        if not due:
+            self._failure = ""
+        ready = sorted((each for each in due if self._retry_at[each.id] <= now), key=lambda t: self._retry_at[t.id])
+        for table in ready[:TABLES_PER_ROUND]:
+            try:
+                try:
+                    choice = await self._inherited(table)
+                except KeyRefusedError:
+                    if table.encryption is not None:
+                        raise
+                    choice = await self._master(""), ""  # a key's name alone never locks a table or keeps it plain
+                changes.append((table, await self._wrapped(table, choice), None))
+            except (KeyRefusedError, KeyUnreachableError) as error:
+                self._retry_at[table.id] = self._clock.boottime() + self._settings.key_check_interval
+                if not self._failure:
+                    _log.warning("table %s gets no new keys: %s", _name(table), error)
+                self._failure = f"Table {_name(table)} waits for its key: {error}"
+                if isinstance(error, KeyUnreachableError):
+                    break
+        return changes
+
+    async def _with_chosen_key(self, table: Table) -> Table:
+        master = await self._master(table.sse_key)
+        shown = table.sse_key and master
+        return replace(table, sse_key=shown, encryption=await self._wrapped(table, (master, shown)))
+
+    async def _inherited(self, table: Table) -> tuple[str, str]:
+        """The master for a key that comes from a backup, another region or the time before encryption, and that key.
+
+        It may be made up or of another region. Then the default key takes its place, unless it is a replica's own.
+        """
+        if table.replica_keys.get(table.region, "") == table.sse_key:
+            return await self._master(table.sse_key), table.sse_key
+        if f":kms:{self._settings.region}:" in table.sse_key:
+            try:
+                return await self._master(table.sse_key), table.sse_key
+            except KeyRefusedError as error:
+                if error.code != NOT_FOUND:
+                    raise
+        return await self._master(""), table.sse_key
+
+    async def _master(self, key: str) -> str:
+        """The default key also serves as the AWS managed key."""
+        assert self._ring is not None
+        return await self._ring.service.describe("" if key == aws_managed_key(key) else key)
+
+    async def _wrapped(self, table: Table, choice: tuple[str, str]) -> TableKeys:
+        """The table's data keys and a new one, under the chosen master."""
+        assert self._ring is not None
+        service, old, (master, chosen) = self._ring.service, table.encryption, choice
+        plain = [await service.unwrap(old.master, each.wrapped, old.context) for each in old.data_keys] if old else []
+        account = "".join(master.split(":")[4:5])
+        context = {"aws:dynamodb:tableName": _name(table), "aws:dynamodb:subscriberId": account}
+        data_keys = [
+            DataKey(number, await service.wrap(master, key, context))
+            for number, key in enumerate([*plain, self._random.bytes(DATA_KEY_BYTES)], 1)
+        ]
+        keys_id = old.id if old else self._random.bytes(12).hex()
+        return TableKeys(keys_id, master, context, tuple(data_keys), chosen, service_setting(self._settings))
+
+
+def _owners(topology: Topology) -> list[Table]:
+    return [record.table for record in topology.tables.values() if not record.table.index_of]
+
+
+def _needs_keys(table: Table) -> bool:
+    if table.encryption is None:
+        return True
+    return table.encryption.chosen != table.sse_key and not (table.key_refusal or table.deleted_name)
+
+
+def _name(table: Table) -> str:
+    return table.name or table.deleted_name or f"trizone:{table.internal}"
+
+
+def _api_error(error: Exception) -> ApiError:
+    if isinstance(error, KeyRefusedError):
+        return validation(str(error))
+    return unavailable(f"The key service is unreachable: {error}")

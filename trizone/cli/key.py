@@ -1,0 +1,157 @@
+"""`trizone key`: the keys in the file of encryption at rest. A running cluster notices changes by itself."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from trizone.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings
+from trizone.errors import CommandError
+from trizone.local.arguments import Parser
+
+if TYPE_CHECKING:
+    from trizone.cluster.encryption.key_file import MasterKey, MasterKeys
+
+Action = Callable[[argparse.Namespace, Path], None]
+
+
+def add_key_commands(commands: argparse._SubParsersAction[Parser]) -> None:
+    """Add `trizone key` and its actions."""
+    key = commands.add_parser("key", help="create, list, rotate, disable and enable the keys that encrypt tables")
+    actions = key.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
+
+    def add(name: str, action: Action, summary: str) -> Parser:
+        command = actions.add_parser(name, help=summary)
+        command.add_argument("--file", type=Path, metavar="FILE", help="the key file (that of the cluster)")
+        add_target(command)
+        command.set_defaults(run=partial(_run, action))
+        return command
+
+    create = add("create", _create, "add a key, which tables name as alias/NAME; without a name, make a new --file")
+    create.add_argument("name", nargs="?", metavar="NAME")
+    add("list", _list, "show the keys").add_argument("--json", action="store_true", help="as JSON")
+    rotate = add("rotate", _rotate, "add a version to a key; the older ones stay")
+    rotate.add_argument("name", nargs="?", metavar="KEY", help="a name, id or ARN (the default key)")
+    for name, enabled, summary in (("disable", False, "lock"), ("enable", True, "unlock")):
+        switch = add(name, partial(_switch, enabled=enabled), f"{summary} the tables that use a key")
+        switch.add_argument("name", metavar="KEY", help="a name, id or ARN")
+
+
+def _run(action: Action, arguments: argparse.Namespace) -> int:
+    from trizone.cluster.settings import SettingsError
+
+    try:
+        action(arguments, arguments.file or _key_file_of(arguments))
+    except SettingsError as error:
+        raise CommandError(str(error)) from None
+    return 0
+
+
+def _key_file_of(arguments: argparse.Namespace) -> Path:
+    from trizone.cluster.runtime.text_files import TextError, parse_toml
+    from trizone.local.data_directory import clusters_in
+
+    target = locate(arguments)
+    if isinstance(target, Endpoint):
+        raise needs_settings(target, "name the key file with --file")
+    if isinstance(target, SettingsFiles):
+        settings: dict[str, object] = {}
+        for path in target.paths:
+            try:
+                settings |= parse_toml(Path(path).read_bytes())
+            except (OSError, TextError) as error:
+                raise CommandError(f"{path} cannot be read: {getattr(error, 'strerror', error)}.") from None
+        files = {os.environ.get("TRIZONE_ENCRYPTION_KEY_FILE") or str(settings.get("encryption_key_file", ""))}
+    else:
+        files = {cluster.encryption_key_file for each in clusters_in(target) if (cluster := each.cluster())}
+    if not (files := files - {""}):
+        raise CommandError(
+            "This cluster has no encryption key file: start it with trizone up --encrypt, or name one with --file. "
+            "The keys of a kms_endpoint are managed with that service's own tools."
+        )
+    if len(files) > 1:
+        raise CommandError("These regions have different key files; name one region's folder with --data.")
+    return Path(files.pop())
+
+
+def _create(arguments: argparse.Namespace, path: Path) -> None:
+    from trizone.cluster.encryption.key_file import LOSS, change_keys, create_key_file, find_key, new_key
+    from trizone.cluster.runtime.random_source import SystemRandom
+
+    if arguments.name is None:
+        if arguments.file is None or os.path.lexists(path):
+            raise CommandError(f"Name the key to add to {path}, or a --file that does not exist yet.")
+        create_key_file(path, SystemRandom())
+        print(f"Created {path} with a default key. Keep a copy elsewhere. {LOSS}.")
+        return
+    key = new_key(arguments.name, SystemRandom())
+
+    def add(keys: MasterKeys) -> MasterKeys:
+        if find_key(keys, key.name):
+            raise CommandError(f"There is a key {key.name} already.", code=1)
+        return (*keys, key)
+
+    change_keys(path, add)
+    print(f"Created the key {key.id}. Tables name it as alias/{key.name}. Update your copies of {path}.")
+
+
+def _list(arguments: argparse.Namespace, path: Path) -> None:
+    from trizone.cli.report import print_json
+    from trizone.cluster.encryption.key_file import read_keys
+    from trizone.local.terminal import print_table
+
+    columns = ("name", "state", "versions", "id")
+    rows = [(key.name, "enabled" if key.enabled else "disabled", len(key.versions), key.id) for key in read_keys(path)]
+    if arguments.json:
+        print_json([dict(zip(columns, row, strict=True)) for row in rows])
+    else:
+        print_table(columns, rows)
+        print(f"\nThe keys are in {path}.")
+
+
+def _rotate(arguments: argparse.Namespace, path: Path) -> None:
+    from msgspec.structs import replace
+
+    from trizone.cluster.runtime.random_source import SystemRandom
+    from trizone.cluster.security.secrets import KEY_BYTES
+
+    version = SystemRandom().bytes(KEY_BYTES)
+    key = _change(path, arguments.name, lambda key, _: replace(key, versions=(*key.versions, version)))
+    print(f"The key {key.name} has version {len(key.versions)}, and keeps the others. Update your copies of {path}.")
+
+
+def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None:
+    from msgspec.structs import replace
+
+    def switch(key: MasterKey, is_default: bool) -> MasterKey:
+        if is_default and not enabled:
+            raise CommandError(
+                "The default key also encrypts the cluster's own tables, so it cannot be disabled; create another key, "
+                "or try trizone fault key-disabled.",
+                code=1,
+            )
+        return replace(key, enabled=enabled)
+
+    key = _change(path, arguments.name, switch)
+    state, effect = ("enabled", "work again") if enabled else ("disabled", "are locked")
+    print(f"The key {key.name} is {state}. Its tables {effect} after the next check (key_check_interval).")
+
+
+def _change(path: Path, name: str | None, change: Callable[[MasterKey, bool], MasterKey]) -> MasterKey:
+    """Replace one key. `change` is also told whether it is the default key."""
+    from trizone.cluster.encryption.key_file import change_keys, find_key
+
+    def chosen(keys: MasterKeys) -> MasterKey:
+        if (key := keys[0] if name is None else find_key(keys, name)) is None:
+            raise CommandError(f"There is no key {name!r} in {path}; trizone key list shows its keys.", code=1)
+        return key
+
+    def changed(keys: MasterKeys) -> MasterKeys:
+        old = chosen(keys)
+        return tuple(change(key, key is keys[0]) if key is old else key for key in keys)
+
+    return chosen(change_keys(path, changed))
