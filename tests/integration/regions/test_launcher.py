@@ -1,8 +1,9 @@
-"""Two regions as processes of their own: `trizone up --regions`, one of them killed and started again."""
+"""Regions as processes of their own: `trizone up --regions`."""
 
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -11,8 +12,9 @@ from typing import Any
 import boto3
 import pytest
 
-from tests.integration.regions.calls import add, get, is_joined
+from tests.integration.regions.calls import add, create, get, is_joined, replicas
 from tests.support.launching import Up, eventually, finished
+from tests.support.launching import running as running_up
 
 EAST, WEST = "us-east-1", "eu-west-1"
 NAMES = f"{EAST},{WEST}"
@@ -73,6 +75,30 @@ def test_a_region_that_is_killed_gets_what_it_missed_and_sends_what_it_had(tmp_p
         shown = finished("regions", "status", "--data", str(data))
         assert shown.returncode == 0
         assert name in shown.stdout
+
+
+@pytest.mark.slow
+def test_three_distant_regions_share_a_strongly_consistent_table(tmp_path: Path) -> None:
+    data, regions = tmp_path / "data", (EAST, WEST, "us-west-2")
+    with running_up("--regions", ",".join(regions), "--routers", "1", "--port", "0", "--data", str(data)) as up:
+        up.endpoint()
+        east, west = (
+            client(json.loads((data / each / "run.json").read_text())["endpoint"], each) for each in (EAST, WEST)
+        )
+        name = create(east)
+        east.update_table(
+            TableName=name,
+            MultiRegionConsistency="STRONG",
+            ReplicaUpdates=[{"Create": {"RegionName": WEST}}],
+            GlobalTableWitnessUpdates=[{"Create": {"RegionName": regions[2]}}],
+        )
+        eventually(lambda: replicas(east, name) == {WEST: "ACTIVE"})
+        added = finished("fault", "add", "region-latency", "--delay", "0.3", "--data", str(data / EAST))
+        assert added.returncode == 0, added.stderr
+        began = time.monotonic()
+        east.put_item(TableName=name, Item={"pk": {"S": "a"}})
+        assert time.monotonic() - began > 0.29  # a busy machine can only make it longer
+        assert get(west, name, "a")
 
 
 @pytest.mark.parametrize(

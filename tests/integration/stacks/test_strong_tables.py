@@ -1,0 +1,61 @@
+"""Stacks with strongly consistent global tables."""
+
+import pytest
+
+from tests.integration.stacks.driver import ITEM
+from tests.support.launching import eventually
+from tests.support.samples.stacks import RECOVERY, strong_table, table
+from trizone import Cluster
+
+pytestmark = pytest.mark.slow
+THERE, THIRD = "us-east-2", "us-west-2"
+ALONE = strong_table(MultiRegionConsistency=None)
+GLOBAL_MEMBERS = {"MultiRegionConsistency", "Replicas", "GlobalTableWitnesses"}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(other_regions=[THERE, THIRD]) as running:
+        yield running
+
+
+def is_gone(cluster, name):
+    return eventually(lambda: name not in cluster.client(region=THERE).list_tables()["TableNames"])
+
+
+@pytest.mark.parametrize("resource", [strong_table(THERE, THIRD), strong_table(THERE, witness=THIRD, each=RECOVERY)])
+def test_a_strong_table_is_created_and_deleted(stack, cluster, resource):
+    assert (stack.deploy(Orders=resource), stack.deploy(Orders=resource)) == ("CREATE_COMPLETE", "unchanged")
+    name = stack.fill()
+    assert (stack.table()["MultiRegionConsistency"], "StreamSpecification" in stack.table()) == ("STRONG", False)
+    assert cluster.client(region=THERE).scan(TableName=name, ConsistentRead=True)["Items"] == [ITEM]
+    assert (stack.delete(), stack.tables()) == ("DELETE_COMPLETE", [])
+    is_gone(cluster, name)
+
+
+def test_an_update_makes_an_empty_table_strong_and_another_keeps_its_items_here(stack, cluster):
+    stack.deploy(Orders=ALONE)
+    assert stack.deploy(Orders=strong_table(THERE, witness=THIRD)) == "UPDATE_COMPLETE"
+    assert stack.table()["GlobalTableWitnesses"] == [{"RegionName": THIRD, "WitnessStatus": "ACTIVE"}]
+    name = stack.fill()
+    assert stack.deploy(Orders=ALONE) == "UPDATE_COMPLETE"
+    assert (GLOBAL_MEMBERS & stack.table().keys(), stack.items(name)) == (set(), [ITEM])
+    is_gone(cluster, name)
+    assert stack.deploy(Orders=strong_table(THERE, THIRD)) == "UPDATE_ROLLBACK_COMPLETE"
+    assert (GLOBAL_MEMBERS & stack.table().keys(), stack.items(name)) == (set(), [ITEM])
+
+
+def test_a_rollback_dissolves_the_table_that_it_made_strong(stack, cluster, refuse):
+    stack.deploy(Orders=ALONE)
+    refuse("CreateTable")
+    later = table(policies={"DependsOn": "Orders"})
+    assert stack.deploy(Orders=strong_table(THERE, witness=THIRD), Later=later) == "UPDATE_ROLLBACK_COMPLETE"
+    assert not GLOBAL_MEMBERS & stack.table().keys()
+    is_gone(cluster, stack.fill())
+
+
+def test_a_table_of_the_same_name_in_another_region_is_left_alone(stack, cluster):
+    there = cluster.client(region=THERE)
+    there.create_table(**{name: value for name, value in table(TableName=stack.name)["Properties"].items() if value})
+    assert stack.deploy(Orders=strong_table(THERE, THIRD, TableName=stack.name)) == "ROLLBACK_COMPLETE"
+    assert (stack.tables(), there.describe_table(TableName=stack.name)["Table"]["TableStatus"]) == ([], "ACTIVE")
