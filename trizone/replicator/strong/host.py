@@ -219,7 +219,8 @@ class _OwnerTerm:
         context = self._context
         table = context.catalog.topology.internal_table(JOURNALS)
         if table is not None and any(journal.is_held_back for journal in self.journals.values()):
-            (partition,) = context.catalog.topology.partitions_of(table.id)
+            partitions = context.catalog.topology.partitions_of(table.id)
+            calls = [Call.to(each, table, storage_pb2.Statistics(current=True)) for each in partitions]
             with suppress(ApiError):
-                reply = await context.executor.call(Call.to(partition, table, storage_pb2.Statistics(current=True)))
-                self._is_full = reply.statistics.size > context.settings.journal_bytes_max
+                size = sum([(await context.executor.call(call)).statistics.size for call in calls])
+                self._is_full = size > context.settings.journal_bytes_max

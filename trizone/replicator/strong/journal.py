@@ -139,6 +139,8 @@ class OwnedJournal:
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
         self._step(lambda opened: opened.voter.receive(message))
+        if self.open is not None and self.open.voter.leader:  # a region that is back serves before its next beat
+            self._led_at = self._context.clock.boottime()
 
     def tick(self) -> None:
         """Call once per beat."""
