@@ -69,7 +69,10 @@ class Regions:
                 for name in self.names:
                     peers = tuple(f"{other}={addresses[other]}" for other in self.names if other != name)
                     settings = {**self._settings, "listen": addresses[name], "peers": peers}
-                    services = Services(name, self._folder / name, network, settings, **self._node)
+                    router = {"replicators": (addresses[name],), **self._node.get("router_settings", {})}
+                    services = Services(
+                        name, self._folder / name, network, settings, **self._node | {"router_settings": router}
+                    )
                     self.clusters[name] = await stack.enter_async_context(services)
                 self._network = network
                 self._started.set_result(None)

@@ -263,6 +263,17 @@ def test_a_backup_has_the_other_regions_last_write_and_restores_to_a_plain_table
     assert (shown(here, copy), ids(here, copy), ids(there, table)) == ((None, {}), "ab", "a")
 
 
+def test_an_export_has_the_other_regions_last_write(archive, cluster, clients):
+    here, there, _ = clients
+    table = strong_table(clients)
+    (archive / "buckets" / table).mkdir(parents=True)
+    cluster.faults.region_latency(0.4)
+    put(there, table)
+    arn = here.describe_table(TableName=table)["Table"]["TableArn"]
+    export = ended(here, here.export_table_to_point_in_time(TableArn=arn, S3Bucket=table))
+    assert (export["ExportStatus"], export["ItemCount"]) == ("COMPLETED", 1)
+
+
 def test_a_region_that_is_cut_off_serves_only_eventual_reads_and_catches_up(cluster, clients):
     here, there, _ = clients
     table = strong_table(clients, has_witness=True)
@@ -273,7 +284,31 @@ def test_a_region_that_is_cut_off_serves_only_eventual_reads_and_catches_up(clus
         with pytest.raises(ClientError) as raised:
             get(here, table)
         assert raised.value.response["ResponseMetadata"]["HTTPStatusCode"] >= 500
-    assert ids(cluster.client(), table) == ids(there, table) == "ab"
+    eventually(lambda: ids(here, table, ConsistentRead=False) == "ab")
+    assert ids(here, table) == ids(there, table) == "ab"
+
+
+def test_a_creation_that_waits_for_a_region_can_be_given_up(cluster, clients):
+    table = create_table(here := clients[0])
+    with cluster.faults_in(THIRD).cut_region():
+        here.update_table(TableName=table, **updates("Create", THERE, witness=THIRD))
+        assert shown(here, table) == ("STRONG", {THERE: "CREATING", THIRD: "CREATING"})
+        here.update_table(TableName=table, **updates("Delete", THERE, witness=THIRD))
+        put(cluster.client(), table)
+    eventually(lambda: (shown(here, table), shown(clients[1], table)) == ((None, {}), None))
+    assert ids(here, table) == "a"
+
+
+def test_a_region_that_is_lost_does_not_keep_the_others_from_dissolving(cluster, clients):
+    here, there, third = clients
+    table = strong_table(clients)
+    put(third, table, "a")
+    with cluster.faults_in(THIRD).cut_region():
+        here.update_table(TableName=table, **updates("Delete", THERE, THIRD))
+        eventually(lambda: shown(here, table)[0] is None and shown(there, table) is None)
+        put(here, table, "b")
+    eventually(lambda: (shown(here, table), shown(third, table)) == ((None, {}), None))
+    assert ids(here, table) == "ab"
 
 
 @pytest.fixture
