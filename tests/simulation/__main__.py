@@ -15,11 +15,13 @@ from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scenario import Outcome, Tally
 from tests.simulation.scenarios.splits import draw_plan, run_splits
 from tests.simulation.scenarios.storm import Plan, run_storm
+from tests.simulation.scenarios.strong import draw_strong, run_strong
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 
 SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
     "regions": (lambda _: RegionsPlan(), run_regions),
+    "strong": (draw_strong, run_strong),
     "splits": (draw_plan, run_splits),
     "overload": (draw_overload, run_overload),
     "triggers": (draw_triggers, run_triggers),
@@ -35,7 +37,7 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, many splits, overload, triggers or backups",
+        help="one cluster, several, a strong table, many splits, overload, triggers or backups",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")

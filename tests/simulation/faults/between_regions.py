@@ -85,14 +85,14 @@ class BetweenRegions:
         one, other = self._random.sample(self._clusters, 2)
         return self._random.choice(one.replicators), self._random.choice(other.replicators)
 
-    async def _cut_off(self) -> None:
+    async def _cut_off(self, region: RegionCluster | None = None, seconds: float = 0.0) -> None:
         """A region hears nothing of the others, and they nothing of it."""
-        region, links = self._region(), self._network.weather.cut
+        region, links = region or self._region(), self._network.weather.cut
         others = [member for cluster in self._clusters if cluster is not region for member in cluster.replicators]
         pairs = [(one.name, other.name) for one in region.replicators for other in others]
         cut = {pair for one, other in pairs for pair in ((one, other), (other, one))}
         links |= cut
-        await self._last()
+        await (asyncio.sleep(seconds) if seconds else self._last())
         links -= cut
 
     async def _refuse(self) -> None:

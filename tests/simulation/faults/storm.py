@@ -88,6 +88,8 @@ class Storm:
         """The only zone whose disks lose something for good."""
         self.drained: set[str] = set()
         self.over = False
+        self.keeps_down = False
+        """Whether nothing is started again for now."""
         self._back: dict[str, float] = {}
         self._kinds: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {
             "kill node": self._kill_node,
@@ -180,7 +182,7 @@ class Storm:
         while not self.cluster.closed:
             await asyncio.sleep(0.05)
             for member in self.cluster.members:
-                if not member.down:
+                if not member.down or self.keeps_down:
                     self._back.pop(member.name, None)
                 elif self.over or loop.time() >= self._back.setdefault(member.name, loop.time() + self._downtime()):
                     if isinstance(member, NodeMember) and member.needs_new_disk:

@@ -15,6 +15,7 @@ from trizone.router.http.messages import HttpRequest, HttpResponse
 TRIES = 4
 PATIENCE = (0.5, 5.0)
 """Seconds that a try waits for its answer: a length between these for each client call."""
+ONCE_SECONDS = 12.0
 PAUSE_MAX = 1.0
 _STREAMS = "DynamoDBStreams_20120810"
 _SERVICES = {"DescribeStream": _STREAMS, "GetShardIterator": _STREAMS, "GetRecords": _STREAMS}
@@ -44,20 +45,9 @@ class SimulatedClient:
     async def call(self, operation: str, body: dict[str, Any]) -> Reply | None:
         """The reply; None when no try had a clear one."""
         await asyncio.sleep(max(0.0, self._quiet_until - asyncio.get_running_loop().time()))
-        invocation = f"{self.name}-{next(self._numbers)}"
-        received = HttpRequest(
-            b"POST",
-            b"/",
-            {
-                b"x-amz-target": f"{_SERVICES.get(operation, 'DynamoDB_20120810')}.{operation}".encode(),
-                b"amz-sdk-invocation-id": invocation.encode(),
-                b"host": b"simulated",
-            },
-            orjson.dumps(body),
-        )
+        invocation, received = self._request(operation, body)
         patience = self._random.uniform(*PATIENCE)
         note = self._cluster.trace.note
-        note(f"{invocation} {operation} {received.body.decode()}")
         doubtful = False
         for number in range(TRIES):
             last_sent = asyncio.get_running_loop().time()
@@ -77,6 +67,33 @@ class SimulatedClient:
                 doubtful = True
             await asyncio.sleep(self._random.uniform(0, min(PAUSE_MAX, 0.05 * 2**number)))
         return None
+
+    async def call_once(self, operation: str, body: dict[str, Any]) -> Reply | None:
+        """The reply to a single try, which may be any error; None when the connection broke."""
+        invocation, received = self._request(operation, body)
+        try:
+            answer = await self._try(received, ONCE_SECONDS)
+        except ConnectionRefusedError:
+            return Reply("ServiceUnavailable")
+        except _NoAnswer:
+            return None
+        self._cluster.trace.note(f"{invocation} {answer.status} {answer.body.decode()}")
+        return _reply(answer, doubtful=False, last_sent=0.0)
+
+    def _request(self, operation: str, body: dict[str, Any]) -> tuple[str, HttpRequest]:
+        invocation = f"{self.name}-{next(self._numbers)}"
+        received = HttpRequest(
+            b"POST",
+            b"/",
+            {
+                b"x-amz-target": f"{_SERVICES.get(operation, 'DynamoDB_20120810')}.{operation}".encode(),
+                b"amz-sdk-invocation-id": invocation.encode(),
+                b"host": b"simulated",
+            },
+            orjson.dumps(body),
+        )
+        self._cluster.trace.note(f"{invocation} {operation} {received.body.decode()}")
+        return invocation, received
 
     async def _try(self, received: HttpRequest, patience: float) -> HttpResponse:
         """One request and its answer over a connection that may break. Raises _NoAnswer, ConnectionRefusedError."""

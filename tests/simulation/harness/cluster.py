@@ -55,6 +55,7 @@ class Place:
     region: str = REGION
     prefix: str = ""
     regions: tuple[str, ...] = ()
+    replicators: tuple[str, ...] = ()
 
 
 class Member(ABC):
@@ -355,6 +356,7 @@ class RouterMember(Member):
             auto_admins=cluster.auto_admin_addresses,
             seeds=cluster.node_addresses,
             regions=cluster.place.regions,
+            replicators=cluster.place.replicators,
             silent_node_seconds=silence,
         )
 

@@ -52,6 +52,13 @@ class RegionsNetwork(SimulatedNetwork):
         self.is_watched = False
         """Whether changes are looked at: no region is being filled."""
         self.echoes: list[str] = []
+        self.between_regions = 0.0
+        """Seconds that each message to another region takes longer."""
+
+    def delay(self, source: str, target: str) -> float:
+        """How long the next message takes."""
+        is_far = self.between_regions and source.partition(".")[0] != target.partition(".")[0]
+        return super().delay(source, target) + (self.between_regions if is_far else 0.0)
 
     def transport(self, machine: str) -> SimulatedTransport:
         """The network as one life of a process on this machine sees it."""
@@ -146,7 +153,8 @@ class RegionCluster(SimulatedCluster):
         grain: float = 0.0,
         skew: float = 10.0,
     ) -> None:
-        place = Place(region, f"{region}.", tuple(regions))
+        own = tuple(f"{name}:{REPLICATOR_PORT}" for name in replicator_names(region, replicators))
+        place = Place(region, f"{region}.", tuple(regions), own)
         super().__init__(seed, folder, routers=1, shape=shape, silence=silence, place=place, network=network)
         peers = [
             f"{other}={name}:{REPLICATOR_PORT}"

@@ -115,7 +115,7 @@ class _OwnerTerm:
         self._running: dict[int, asyncio.Task[None]] = {}
         self._catalog_at = (0, 0)
         self._links: dict[str, OwnerStream] = {}
-        self._streams: dict[BatchedStream, None] = {}
+        self._streams: dict[BatchedStream, int] = {}  # with the id of the last request
         self._unknown: list[StrongCall] = []
         self._call_bytes = 0
         self._is_full = False
@@ -140,7 +140,7 @@ class _OwnerTerm:
 
     async def serve(self, stream: Stream, receive: Callable[[BatchedStream, bytes], None]) -> None:
         batched = BatchedStream(stream)
-        self._streams[batched] = None
+        self._streams[batched] = 0
         try:
             await batched.serve(partial(receive, batched))
         finally:
@@ -154,7 +154,9 @@ class _OwnerTerm:
     def receive_requests(self, stream: BatchedStream, message: bytes) -> None:
         now = self._context.clock.boottime()
         for request in regions_pb2.StrongRequests.FromString(message).requests:
-            size = request.ByteSize() + CALL_OVERHEAD
+            if request.id <= self._streams[stream]:
+                continue  # a repeated message must not write twice
+            self._streams[stream], size = request.id, request.ByteSize() + CALL_OVERHEAD
             self._call_bytes += size
             call = StrongCall(
                 request, now + request.deadline_ms / 1000, partial(self._answer, stream, request.id, size)

@@ -1,7 +1,7 @@
 """A region's copy of one journal: a head row and a row per entry, in the internal table of journals.
 
 An owner claims the copy by raising the head's generation. Each flush writes entries and head atomically, on condition
-of that generation, so nothing that an earlier owner writes can land afterwards. All calls raise ApiError.
+that the head is unchanged, so nothing that an earlier owner writes can land afterwards. All calls raise ApiError.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.internal_rows import condition_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
-from trizone.dynamo.values import Item
+from trizone.dynamo.values import AttributeValue, Item
 from trizone.replication.messages import Entry
 from trizone.replicator.strong.context import JournalContext
 
@@ -37,6 +37,7 @@ class JournalHead(msgspec.Struct, frozen=True):
     voter: int
     made_at: tuple[int, int]
     generation: int = 0
+    flushes: int = 0
     epoch: int = 0
     vote: int = 0
     first: int = 1
@@ -53,21 +54,19 @@ class JournalStore:
     def __init__(self, context: JournalContext, head: JournalHead) -> None:
         self.head = head
         self._rows = context.rows
-        self._condition = _of_generation(head.generation)
 
     @classmethod
     async def claim(cls, context: JournalContext, journal: int) -> JournalStore | None:
         """Take the copy over; None if this region has none."""
         while (row := await context.rows.get(_head_name(journal))) is not None:
-            # The condition is on the whole head, since its last owner may still flush.
             claimed = replace(head := _head_of(row), generation=head.generation + 1)
-            unchanged = condition_of("head = :head", {":head": row["head"]})
-            if await context.rows.write_all({_head_name(journal): _row_of(claimed)}, unchanged, adds_no_items=True):
+            if await context.rows.write_all({_head_name(journal): _row_of(claimed)}, _is(head), adds_no_items=True):
                 return cls(context, claimed)
         return None
 
     async def flush(self, head: JournalHead, entries: Sequence[Entry], *, adds_no_items: bool) -> None:
         """Write the head and the entries, and delete those that now lie before `head.first`."""
+        head = replace(head, flushes=self.head.flushes + 1)
         rows: dict[str, Item | None] = {_head_name(head.journal): _row_of(head)}
         rows.update(dict.fromkeys(map(self._name, range(self.head.first, head.first))))
         for entry in entries:
@@ -76,7 +75,7 @@ class JournalStore:
                 "kind": {"N": str(entry.kind)},
                 "payload": {"B": b64encode(entry.payload).decode()},
             }
-        if not await self._rows.write_all(rows, self._condition, adds_no_items=adds_no_items):
+        if not await self._rows.write_all(rows, _is(self.head), adds_no_items=adds_no_items):
             raise _deposed()
         self.head = head
 
@@ -125,15 +124,19 @@ def _head_name(journal: int) -> str:
 
 
 def _row_of(head: JournalHead) -> Item:
-    return {"generation": {"N": str(head.generation)}, "head": {"S": msgspec.json.encode(head).decode()}}
+    return {"version": _version(head), "head": {"S": msgspec.json.encode(head).decode()}}
 
 
 def _head_of(row: Any) -> JournalHead:
     return msgspec.json.decode(row["head"]["S"], type=JournalHead)
 
 
-def _of_generation(generation: int) -> storage_pb2.Condition:
-    return condition_of("generation = :generation", {":generation": {"N": str(generation)}})
+def _version(head: JournalHead) -> AttributeValue:
+    return {"S": f"{head.generation}.{head.flushes}"}
+
+
+def _is(head: JournalHead) -> storage_pb2.Condition:
+    return condition_of("version = :version", {":version": _version(head)})
 
 
 def _deposed() -> ApiError:

@@ -1,0 +1,51 @@
+"""A strong table in three regions under faults of all kinds. A failure prints its seed and how to play it again."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.simulation.harness.seeds import STRONG_FAILED, fresh_seeds
+from tests.simulation.mutants.strong import STRONG_MUTANTS, seeds_until_found
+from tests.simulation.scenarios.strong import StrongPlan, run_strong
+
+SEEDS = range(1, 31)
+QUICK = "use the commit position as base"
+
+
+@pytest.mark.parametrize("seed", fresh_seeds(2))
+def test_the_invariants_hold(seed):
+    outcome = run_strong(seed)
+    assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", sorted({*STRONG_FAILED, *range(1, 21)}))
+def test_the_invariants_hold_over_more_seeds(seed):
+    outcome = run_strong(seed)
+    assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.slow
+def test_the_same_seed_gives_the_same_trace():
+    first, second = (run_strong(2, StrongPlan(seconds=4)) for _ in range(2))
+    assert len(first.trace) > 1000
+    assert first.trace.text() == second.trace.text()
+
+
+@pytest.mark.parametrize("name", STRONG_MUTANTS)
+def test_every_mutant_still_fits_the_source(name):
+    edit = STRONG_MUTANTS[name]
+    original = getattr(edit.owner, edit.name)
+    with edit.applied():
+        assert getattr(edit.owner, edit.name) is not original
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name == QUICK else pytest.mark.slow) for name in STRONG_MUTANTS]
+)
+def test_every_broken_rule_is_found_by_a_seed_that_passes_without_it(name):
+    found = seeds_until_found(name, SEEDS)
+    assert found, f"{name}: not found"
+    outcome = run_strong(SEEDS[found[0] - 1], STRONG_MUTANTS[name].plan)
+    assert not outcome.violations, outcome.report()
