@@ -67,7 +67,7 @@ def _requested_partition(topology: Topology, view: View, request: admin_pb2.Spli
     if table is None:
         raise validation("The table was deleted")
     if table.internal == JOURNALS:
-        raise validation("The table of journals stays in one partition, because each write to it is atomic")
+        raise validation("The table of journals does not split, because each write to it is atomic")
     partitions = [each for each in topology.partitions_of(table.id) if request.partition in (0, each.id)]
     if not partitions:
         raise validation(f"{shown_name(topology, table)} has no active partition {request.partition}")

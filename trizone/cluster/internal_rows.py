@@ -152,6 +152,10 @@ class InternalRows:
         items: list[Item] = orjson.loads(b"[%b]" % (await self._call(query, start)).query.items)
         return items
 
+    async def partition_size(self) -> int:
+        """The bytes of all items in the partition where the rows begin."""
+        return (await self._call(storage_pb2.Statistics(current=True), self._key(" "))).statistics.size
+
     def _put(self, name: str, fields: Item) -> storage_pb2.Put:
         item = {**self._group, "name": {"S": name}, **fields}
         return storage_pb2.Put(key=self._key(name), item=dump(dict(sorted(item.items()))), size=item_size(item))

@@ -11,6 +11,8 @@ from unittest.mock import patch
 from tests.simulation.faults.between_regions import CLOCKS_APART, BetweenRegions
 from tests.simulation.harness.region_cluster import RegionCluster
 from tests.support.simulated.process import current_process
+from trizone.cluster.requests.executor import Executor
+from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.journal import OwnedJournal
@@ -29,6 +31,7 @@ WEIGHTS: Final = {
     "wrong clocks": 1.0,
     "slow apply": 2.0,
     "slow flush": 2.0,
+    "late evaluations": 1.0,
     "two owners": 2.0,
     "lost copy": 0.15,
 }
@@ -47,6 +50,7 @@ class JournalFaults(BetweenRegions):
             "link cut one way": self._cut_one_way,
             "slow apply": lambda: self._delay("apply"),
             "slow flush": lambda: self._delay("flush"),
+            "late evaluations": lambda: self._delay("evaluation"),
             "two owners": self._duel,
             "lost copy": self._lose_copy,
         }
@@ -54,7 +58,7 @@ class JournalFaults(BetweenRegions):
     @contextmanager
     def installed(self) -> Iterator[None]:
         """Let the faults inside replicators take effect."""
-        acquire, renew = JournalOwnership.acquire, JournalOwnership.renew
+        acquire, renew, call_all = JournalOwnership.acquire, JournalOwnership.renew, Executor.call_all
 
         async def acquire_or_duel(ownership: JournalOwnership) -> None:
             waiting = asyncio.ensure_future(_quietly(acquire, ownership))
@@ -71,7 +75,14 @@ class JournalFaults(BetweenRegions):
                 return await renew(ownership)
             return await asyncio.sleep(RENEW_SECONDS, True)
 
+        async def answered_late(executor: Executor, calls: Any) -> Any:
+            results = await call_all(executor, calls)
+            if calls and isinstance(calls[0].operation, storage_pb2.Evaluate):
+                await self._pause_for("evaluation")
+            return results
+
         with ExitStack() as stack:
+            stack.enter_context(patch.object(Executor, "call_all", answered_late))
             stack.enter_context(patch.object(JournalOwnership, "acquire", acquire_or_duel))
             stack.enter_context(patch.object(JournalOwnership, "renew", renew_or_duel))
             for target, name, kind in ((JournalApplier, "_write", "apply"), (JournalStore, "flush", "flush")):
@@ -80,11 +91,14 @@ class JournalFaults(BetweenRegions):
 
     def _delayed(self, method: Any, kind: str) -> Any:
         async def delayed(*arguments: Any, **options: Any) -> Any:
-            if not self._over and (seconds := self._delays.get((_region(), kind))):
-                await asyncio.sleep(self._random.uniform(0, seconds))
+            await self._pause_for(kind)
             return await method(*arguments, **options)
 
         return delayed
+
+    async def _pause_for(self, kind: str) -> None:
+        if not self._over and (seconds := self._delays.get((_region(), kind))):
+            await asyncio.sleep(self._random.uniform(0, seconds))
 
     def _leader(self) -> RegionCluster:
         leading = [

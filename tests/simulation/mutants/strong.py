@@ -41,7 +41,7 @@ class Edit:
         assert source.count(self.old) == 1, f"{self.name} no longer has {self.old!r}"
         made: dict[str, Any] = {}
         text = "from __future__ import annotations\n" + source.replace(self.old, self.new)
-        exec(text, vars(sys.modules[function.__module__]), made)  # noqa: S102
+        exec(text, vars(sys.modules[function.__module__]), made)
         return patch.object(self.owner, self.name, made[self.name])
 
 
@@ -83,7 +83,7 @@ STRONG_MUTANTS: Final = {
     ),
     "take the base after evaluating": Edit(
         JournalWriter, "_round", _ROUND_TRIP, f"{_ROUND_TRIP}; base = self._log.applied",
-        _under("wrong clocks", within={"slow network": 1.0, "slow machine": 1.0}, pause_within=(0.5, 1.0)),
+        _under("late evaluations"),
     ),
     "use the commit position as base": Edit(
         JournalWriter, "_round", "self._log.applied", "self._log.commit", _under("slow apply")
@@ -112,7 +112,7 @@ STRONG_MUTANTS: Final = {
         JournalWriter, "add", "if not self._barriers:",
         "if self._submitted:\n            return next(iter(self._submitted.values())).others.append(call)\n"
         "        if not self._barriers:",
-        _under("slow apply", "slow link"),
+        _under("slow apply", readers=3, think=(0.0, 1.0)),
     ),
     "apply batches out of order": Edit(
         JournalApplier, "apply_to", "if await self._write(rows,",

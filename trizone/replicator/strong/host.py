@@ -14,7 +14,6 @@ from typing import Final
 
 from trizone.cluster.net.owner_stream import BatchedStream, OwnerStream
 from trizone.cluster.net.transport import Stream, Transport
-from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.failures import failed
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -218,11 +217,6 @@ class _OwnerTerm:
             journal.tick()
 
     async def _measure(self) -> None:
-        context = self._context
-        table = context.catalog.topology.internal_table(JOURNALS)
-        if table is not None and any(journal.is_held_back for journal in self.journals.values()):
-            partitions = context.catalog.topology.partitions_of(table.id)
-            calls = [Call.to(each, table, storage_pb2.Statistics(current=True)) for each in partitions]
+        if any(journal.is_held_back for journal in self.journals.values()):
             with suppress(ApiError):
-                size = sum([(await context.executor.call(call)).statistics.size for call in calls])
-                self._is_full = size > context.settings.journal_bytes_max
+                self._is_full = await self._context.rows.partition_size() > self._context.settings.journal_bytes_max
