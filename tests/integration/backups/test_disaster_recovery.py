@@ -223,6 +223,31 @@ def test_an_original_keeps_what_its_copy_deletes_and_then_needs_only_its_own_fol
 
 
 @pytest.mark.slow
+def test_a_strongly_consistent_table_comes_back_as_a_plain_one_and_a_witness_not_at_all(site):
+    with site.cluster("old", "--regions", "us-east-1,us-east-2,us-west-2", "--routers", "1") as client:
+        client.create_table(**table_request("orders"))
+        client.update_table(
+            TableName="orders",
+            MultiRegionConsistency="STRONG",
+            ReplicaUpdates=[{"Create": {"RegionName": "us-east-2"}}],
+            GlobalTableWitnessUpdates=[{"Create": {"RegionName": "us-west-2"}}],
+        )
+        assert contents(client, "orders") == {}
+        put(client, "orders", a=1)
+        assert contents(client, "orders") == {"a": 1}
+        for region, tables in (("us-east-1", "1 table "), ("us-west-2", "0 tables")):
+            assert tables in site.command(
+                "cluster", "backup", region, "--data", site.folder / "old" / region, alone=True
+            )
+    with site.cluster("new") as client:
+        for name in ("us-west-2", "us-east-1"):
+            site.command("cluster", "restore", name)
+        put(client, "orders", b=2)
+        assert (client.list_tables()["TableNames"], contents(client, "orders")) == (["orders"], {"a": 1, "b": 2})
+        assert not {"Replicas", "MultiRegionConsistency"} & client.describe_table(TableName="orders")["Table"].keys()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_a_table_is_restored_into_another_region(site, is_shared):
     shared = ("--set", f"archive={site.archive.as_uri()}") if is_shared else ()

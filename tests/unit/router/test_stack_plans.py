@@ -27,7 +27,7 @@ from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.console.model.actions import TableDefinition
-from trizone.console.model.table_view import with_regions
+from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.model.templates import cloudformation
 from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
@@ -241,6 +241,8 @@ def test_the_consoles_template_of_a_strong_table_can_be_deployed(plan, capacity)
         "GlobalTableWitnesses": [{"RegionName": REGIONS[2], "WitnessStatus": "ACTIVE"}],
     }
     definition = with_regions(TableDefinition(request, recovery=True), described)
+    facts = TableDetails(definition, described | {"CreationDateTime": 0}, {}, {}).facts()
+    assert (facts["Consistency across regions"], facts["Witness"]) == ("Strong", REGIONS[2])
     resources = json.loads(cloudformation(definition))["Resources"]
     (change,) = plan(None, resources)
     assert not change.error
