@@ -250,27 +250,27 @@ def test_a_throttled_write_happens_nowhere(cluster, clients):
 
 
 def test_a_backup_has_the_other_regions_last_write_and_restores_to_a_plain_table(cluster, clients):
-    here, there, _ = clients
+    writer, distant, _ = clients
     table = strong_table(clients)
-    cluster.faults.region_latency(0.4)
-    put(there, table)
-    arn = back_up(here, table)
-    described = partial(here.describe_backup, BackupArn=arn)
+    cluster.faults_in(THERE).region_latency(1)
+    put(writer, table)
+    arn = back_up(distant, table)
+    described = partial(distant.describe_backup, BackupArn=arn)
     eventually(lambda: described()["BackupDescription"]["BackupDetails"]["BackupStatus"] == "AVAILABLE")
-    here.restore_table_from_backup(TargetTableName=(copy := f"{table}-copy"), BackupArn=arn)
-    eventually(lambda: here.describe_table(TableName=copy)["Table"]["TableStatus"] == "ACTIVE")
-    here.transact_write_items(TransactItems=[{"Put": {"TableName": copy, "Item": key("b")}}])
-    assert (shown(here, copy), ids(here, copy), ids(there, table)) == ((None, {}), "ab", "a")
+    distant.restore_table_from_backup(TargetTableName=(copy := f"{table}-copy"), BackupArn=arn)
+    eventually(lambda: distant.describe_table(TableName=copy)["Table"]["TableStatus"] == "ACTIVE")
+    distant.transact_write_items(TransactItems=[{"Put": {"TableName": copy, "Item": key("b")}}])
+    assert (shown(distant, copy), ids(distant, copy), ids(writer, table)) == ((None, {}), "ab", "a")
 
 
 def test_an_export_has_the_other_regions_last_write(archive, cluster, clients):
-    here, there, _ = clients
+    writer, distant, _ = clients
     table = strong_table(clients)
     (archive / "buckets" / table).mkdir(parents=True)
-    cluster.faults.region_latency(0.4)
-    put(there, table)
-    arn = here.describe_table(TableName=table)["Table"]["TableArn"]
-    export = ended(here, here.export_table_to_point_in_time(TableArn=arn, S3Bucket=table))
+    cluster.faults_in(THERE).region_latency(1)
+    put(writer, table)
+    arn = distant.describe_table(TableName=table)["Table"]["TableArn"]
+    export = ended(distant, distant.export_table_to_point_in_time(TableArn=arn, S3Bucket=table))
     assert (export["ExportStatus"], export["ItemCount"]) == ("COMPLETED", 1)
 
 

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.failures import failure
 from trizone.cluster.requests.fan_out import fan_out
@@ -95,6 +96,10 @@ class JournalFounding:
             await change_journal(self._catalog, table, partial(with_news, heard=views))
 
     async def _found(self, table: Table, journal: Journal) -> None:
+        for region in journal.regions[1:]:  # a new cluster starts at its own highest level, whatever its peers run
+            if self._catalog.region_levels.get(region, 0) < Feature.STRONG_REGIONS:
+                await self._fail(table, f"Region {region} runs a version without strong consistency: upgrade it first")
+                return
         if await self._is_occupied(table):
             await self._fail(table, NOT_EMPTY)
             return
