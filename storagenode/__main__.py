@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
@@ -51,6 +52,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     except (FolderError, DurabilityError) as error:
         raise StartError(str(error)) from error
     clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
+    ring = key_ring_of(settings, clock, SystemRandom())
     transport = GrpcTransport(security_of(settings, STORAGE_NODE, clock.wall))
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")
@@ -58,7 +60,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
     data = settings.data
     stores = LmdbStores(disk, f"{data}/partitions", f"{data}/trash", clock.wall, syncs=not settings.ephemeral)
     faults = FaultAgent(settings, transport)
-    seams = Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor, CpuMeter(clock))
+    seams = Seams(clock, disk, stores, faults.transport, SystemRandom(), log_executor, executor, CpuMeter(clock), ring)
     node = StorageNode(settings, seams)
     registry = process_registry()
     status = StatusServer(registry, lambda: _is_ready(node), lambda: waiting_for(node))

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from trizone.cluster.catalog.topology import PartitionState
+from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.storagenode.node import StorageNode
+from trizone.storagenode.replicas.hosted import HostedReplica
 
 
 def waiting_for(node: StorageNode) -> str:
@@ -19,5 +21,10 @@ def waiting_for(node: StorageNode) -> str:
             place.node in ids for place in partition.wanted_voters
         ):
             hosted = node.replicas.get(partition.id)
-            behind += hosted is None or not hosted.replica.in_sync(now)
+            behind += hosted is None or not hosted.replica.in_sync(now) or _awaits_keys(hosted)
     return f"replicas that are not in sync: {behind}" if behind else ""
+
+
+def _awaits_keys(hosted: HostedReplica) -> bool:
+    """While the key service is unreachable, the next node may be the last that has the keys in memory."""
+    return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

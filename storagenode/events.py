@@ -18,6 +18,7 @@ from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.participants import Participants
+from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 
 
@@ -37,6 +38,7 @@ class NodeEvents:
         repairs: Repairs,
         participants: Participants,
         coordinator: SplitCoordinator,
+        locking: Locking,
     ) -> None:
         self._peers = peers
         self._sending = sending
@@ -49,6 +51,7 @@ class NodeEvents:
         self._repairs = repairs
         self._participants = participants
         self._coordinator = coordinator
+        self._locking = locking
         self.elections_won = 0
 
     def send(self, hosted: HostedReplica, message: Message) -> None:
@@ -103,6 +106,11 @@ class NodeEvents:
         if not hosted.children_durable:
             self._reports.touch(hosted.partition_id)
             self._session.changed()
+
+    def locked(self, hosted: HostedReplica) -> None:
+        """Report it, and unlock it as soon as its keys are there."""
+        self._reports.touch(hosted.partition_id)
+        self._locking.wake()
 
     def apply_later(self, hosted: HostedReplica, *, soon: bool) -> None:
         """Schedule the replica to apply its committed entries. `soon`: something waits for them."""

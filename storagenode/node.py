@@ -17,6 +17,7 @@ from typing import Any
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.features import Feature
 from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests.executor import Executor as RequestExecutor
@@ -54,6 +55,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
+from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.registry import Replicas
@@ -68,6 +70,7 @@ from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.starting import open_log, when_there_is_room
@@ -76,6 +79,7 @@ from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
@@ -94,6 +98,7 @@ class Seams:
     log_executor: BlockingExecutor
     executor: BlockingExecutor
     cpu: Callable[[], CpuUse] = CpuUse
+    ring: KeyRing | None = None
 
 
 class StorageNode:
@@ -118,6 +123,7 @@ class StorageNode:
         self.load = ServingLoad(seams.clock)
         self.stream_waits = StreamWaits(seams.clock)
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
+        self.keys = NodeKeys(seams.ring)
         self._metrics_address = ""
 
     @property
@@ -158,6 +164,7 @@ class StorageNode:
         disk, data = seams.disk, settings.data
         self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores)
+        self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
         self._catalog.topology = load_catalog(disk, data)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
         folder.open()
@@ -176,6 +183,7 @@ class StorageNode:
     async def run(self) -> None:
         """Serve until `stop`. Raises the error of an essential task."""
         try:
+            self.keys.active = True
             for loop in self._loops:
                 self.tasks.essential(loop())
             self._catalog_updates.follow(self.topology.full())
@@ -277,6 +285,8 @@ class StorageNode:
             replicas=replicas,
             peers=self.peers,
             hand_overs=self.hand_overs,
+            keys=self.keys,
+            plain=self.plain,
         )
 
     def _build_background(self, parts: NodeParts) -> None:
@@ -288,7 +298,9 @@ class StorageNode:
             settings, clock, self.replicas.__iter__, topology, self.calls, self.report_soon, is_busy, self._lacks_space
         )
         self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, self.elections.beat_soon)
+        self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
         self._loops += [
+            self.encrypting.run,
             *self.snapshots.loops,
             partial(self.space.run, parts.executor),
             *self.upkeep.loops,
@@ -307,6 +319,7 @@ class StorageNode:
             self.replicas,
             self.feeds.indexes,
             self._seams.cpu,
+            lambda: self.plain.is_gone,
         )
         self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
         admin = AdminClient(transport, settings.auto_admins)
@@ -318,7 +331,17 @@ class StorageNode:
     def _build_registry(self, parts: NodeParts) -> None:
         settings, seams, clock, peers, readers = self.settings, self._seams, self.clock, self.peers, self.feeds.loop
         self._context: ReplicaContext = ReplicaContext(
-            settings, clock, self.tasks, self.log, parts.reader, self.flusher, self.space, self.meters, self.stale_reads
+            settings,
+            clock,
+            self.tasks,
+            self.log,
+            parts.reader,
+            self.flusher,
+            self.space,
+            self.meters,
+            self.stale_reads,
+            self.keys,
+            self.plain,
         )
         self._events: NodeEvents = NodeEvents(
             peers,
@@ -332,6 +355,7 @@ class StorageNode:
             self.upkeep.repairs,
             self.splits.participants,
             self.splits.coordinator,
+            self.upkeep.locking,
         )
         saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, self.space, saving, clock)

@@ -44,6 +44,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
         learners=membership.learners,
         lacks_state=replica.lacks_state or replica.wanted_snapshot is not None,
         log_only=replica.log_only,
+        locked=hosted.locked,
         split=_split_report(hosted),
     )
 

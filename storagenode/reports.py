@@ -75,7 +75,9 @@ class Reports:
         replicas: ReplicaDirectory,
         propagation: Propagation,
         cpu: Callable[[], CpuUse] = CpuUse,
+        is_encrypted: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_encrypted = is_encrypted
         self._cpu = cpu
         self.replicas = ReplicaReports(clock, replicas, propagation)
         self._identity = identity
@@ -101,6 +103,7 @@ class Reports:
             disk_free=self._space.free,
             trash_bytes=self._space.trash_bytes,
             short_of_space=self._space.short,
+            encrypted=self._is_encrypted(),
             replicas=self.replicas.reports(None if news is None else news.changed),
             partial=news is not None,
             gone=() if news is None else news.gone,
@@ -113,7 +116,8 @@ class Reports:
     def state(self) -> NodeState:
         """A value that changes whenever there is something new to report."""
         replicas = self.replicas.states()
-        disk = self._space.free // DISK_STEP, self._space.trash_bytes // DISK_STEP, self._space.short
+        space = self._space
+        disk = space.free // DISK_STEP, space.trash_bytes // DISK_STEP, space.short, self._is_encrypted()
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, self._dropped()), replicas)
 
     def sign_of_life(self) -> node_pb2.Report:

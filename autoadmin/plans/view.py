@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.wire import node_pb2
 
 SILENT_SECONDS = 3.0
@@ -144,6 +144,15 @@ class View:
     def short_of_space(self) -> frozenset[int]:
         """Nodes that report a disk without enough space."""
         return frozenset(node for node, seen in self.nodes.items() if seen.report.short_of_space)
+
+    def unencrypted(self, topology: Topology) -> frozenset[int]:
+        """The cluster's nodes that may hold an unencrypted copy of some item: all that do not report otherwise.
+
+        Logs and trash are shared by all tables, so no table's old copies are gone before this is empty.
+        """
+        return frozenset(
+            node for node in topology.nodes if node not in self.nodes or not self.nodes[node].report.encrypted
+        )
 
     def silence(self, node: int, now: float) -> float:
         """How long the node has been silent, counting only time in which auto-admin received reports."""

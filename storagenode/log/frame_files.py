@@ -34,6 +34,9 @@ class FrameFiles:
         self._capacity = segments.file(found.segment).size() if found.segment else 0
         self._next_batch = found.next_batch
         self._broken: OSError | None = None
+        self.wants_fresh = False
+        self.fresh = 0
+        """From this segment on, no file holds anything of an earlier segment. 0: that is not known of any."""
 
     def write(self, batch: Batch) -> None:
         """As `NodeLog.write`."""
@@ -41,7 +44,11 @@ class FrameFiles:
             raise LogBroken("the log failed before") from self._broken
         body = b"".join(batch.chunks)
         try:
-            if self._end + FRAME_HEADER_BYTES + len(body) > self._capacity:
+            if self.wants_fresh:
+                self._segments.remove_spares()
+                self._roll(len(body))
+                self.fresh, self.wants_fresh = self.segment, False
+            elif self._end + FRAME_HEADER_BYTES + len(body) > self._capacity:
                 self._roll(len(body))
             batch.place = self._put_frame(body)
         except OSError as error:
@@ -54,7 +61,7 @@ class FrameFiles:
         """As `NodeLog.recycle`."""
         try:
             for number in [number for number in self._segments.numbers if number < self.oldest]:
-                self._segments.recycle(number)
+                self._segments.recycle(number, reuse=number >= self.fresh)
         except OSError as error:
             self._broken = error
             raise LogBroken(f"the log's folder cannot be written: {error}") from error

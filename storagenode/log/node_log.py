@@ -329,6 +329,21 @@ class NodeLog:
         """Turn the files of trimmed segments into spares, oldest first. Blocks. Raises LogBroken."""
         self._files.recycle()
 
+    def begin_afresh(self) -> None:
+        """The next flush starts `fresh_segment` in a new file. Earlier segments are then deleted, not reused."""
+        self._files.wants_fresh = True
+        self._waiting.add_record(records.INCARNATION, 0, self._index.incarnation, 0)
+
+    @property
+    def fresh_segment(self) -> int:
+        """The segment that the last `begin_afresh` of this process has started; 0 before."""
+        return self._files.fresh
+
+    @property
+    def is_fresh(self) -> bool:
+        """Whether no file holds anything from before `fresh_segment`."""
+        return 0 < self._files.fresh <= self._segments.numbers[0]
+
     # Disk space and lifecycle.
 
     @property

@@ -90,7 +90,7 @@ class Segments:
         self._add_up()
         return file
 
-    def recycle(self, number: int) -> None:
+    def recycle(self, number: int, *, reuse: bool = True) -> None:
         """Turn the unused oldest or newest segment into a spare. Delete it if it is oversized or spares suffice."""
         with self._lock:
             file = self._files.pop(number, None)
@@ -99,11 +99,18 @@ class Segments:
         if self._disk.exists(self._summary_path(number)):
             self._disk.remove(self._summary_path(number))
         is_larger = self._sizes.pop(number, 0) > self._segment_bytes
-        if is_larger or len(self._spares) >= self._reserve + SPARES_KEPT or not self._make_spare(number):
+        if is_larger or not reuse or len(self._spares) >= self._reserve + SPARES_KEPT or not self._make_spare(number):
             self._disk.remove(self._segment_path(number))
         self.numbers.remove(number)
         self._add_up()
         self._disk.sync_directory(self._directory)
+
+    def remove_spares(self) -> None:
+        """Delete the spares, which still hold what was written to them as segments."""
+        while self._spares:
+            self._disk.remove(self._spare_path(self._spares[-1]))
+            self._spares.pop()
+        self._add_up()
 
     def erase(self, number: int, offset: int, length: int) -> None:
         """Overwrite a part of a segment with zeros, durably."""

@@ -8,16 +8,21 @@ from typing import Protocol, TypeVar
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.dynamo.table import decode_table
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.space.plain_data import PlainData
+from trizone.storagenode.state.locked import LockedMachine, has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.stale_reads import StaleReads
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.store import SCHEMA, Store
 
 Hosted = TypeVar("Hosted", contravariant=True)
 """The class of the replicas, which depends on this module."""
@@ -36,6 +41,8 @@ class ReplicaContext:
     space: DiskSpace
     meters: Meters
     stale_reads: StaleReads
+    keys: NodeKeys
+    plain: PlainData
 
     @property
     def short_of_space(self) -> bool:
@@ -46,7 +53,14 @@ class ReplicaContext:
         return self.space.short or self.flusher.short_of_space or self.log.size > self.settings.log_bytes_max
 
     def machine(self, store: Store, parent: PartitionMachine | None = None) -> PartitionMachine:
-        """A state machine over `store`, with the node's settings."""
+        """A state machine over `store`, with the node's settings. It is a locked one if the store needs that."""
+        if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
+            store.keys.learn_stored(row)
+        elif (schema := store.meta(SCHEMA)) is not None:
+            store.keys.learn(decode_table(schema))
+        if store.keys.missing or has_deferred(store):
+            self.stale_reads.forget(store)
+            return LockedMachine(store, parent)
         limit = self.settings.item_collection_bytes_max
         return PartitionMachine(store, item_collection_bytes_max=limit, stale=self.stale_reads, parent=parent)
 
@@ -84,6 +98,10 @@ class ReplicaEvents(Protocol[Hosted]):
 
     def sealed(self, hosted: Hosted) -> None:
         """The state of a sealed replica has changed, or it was just sealed."""
+        ...
+
+    def locked(self, hosted: Hosted) -> None:
+        """The replica is locked."""
         ...
 
     def apply_later(self, hosted: Hosted, *, soon: bool) -> None:

@@ -21,9 +21,12 @@ from trizone.storagenode.replicas.damage import NO_DAMAGE
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
+from trizone.storagenode.state.commands.encrypted import encrypt_payload, may_show_items
 from trizone.storagenode.state.lineage import is_seal
+from trizone.storagenode.state.locked import LockedMachine
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.errors import StoreFull
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.errors import StoreFull, StoreLocked
 from trizone.storagenode.storage.store import Store, StoreBroken
 
 Refusal = common_pb2.Refusal
@@ -35,7 +38,8 @@ class HostedReplica:
     """One replica of a partition on this node.
 
     `nodes` maps known replica ids to nodes, including non-members that may still send messages. It is shared with the
-    replica's contact. A log replica has an empty store and no schema, so it refuses all requests.
+    replica's contact. A log replica has an empty store and no schema, so it refuses all requests. Neither has
+    a `locked` replica a schema, until it has its table's keys and has applied the entries that waited for them.
     """
 
     def __init__(
@@ -55,7 +59,9 @@ class HostedReplica:
         self.nodes = nodes
         self._context = context
         self.events = events
+        store.keys = ReplicaKeys(context.keys.cipher)
         self.partition = context.machine(store)
+        self.locked = isinstance(self.partition, LockedMachine)
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
         self.dropped = False
@@ -86,13 +92,18 @@ class HostedReplica:
 
     def not_serving(self) -> common_pb2.Refusal:
         """The refusal from a non-leader, or from a leader that cannot serve now."""
+        if (keys := self.store.keys).missing and keys.record is not None:
+            reason, detail = self._context.keys.why_missing(keys.record.keys)
+            refusal = self.refusal(reason)
+            refusal.detail = detail
+            return refusal
         return self.refusal(Refusal.NOT_READY if self.replica.role == "leader" else Refusal.NOT_LEADER)
 
     def may_read(self) -> bool:
         """Whether the applied state is the newest: no other replica leads, and it has every answered write."""
         self.applying.flush()
         is_whole = self.answers.left_up_to <= self.partition.applied.position
-        return is_whole and self.replica.may_read(self._context.clock.boottime())
+        return is_whole and not self.locked and self.replica.may_read(self._context.clock.boottime())
 
     def holds_lease(self) -> bool:
         """Whether this replica serves and no other can lead."""
@@ -115,10 +126,27 @@ class HostedReplica:
 
     def state_replaced(self, parent: PartitionMachine | None = None) -> None:
         """The store now holds another state, from a snapshot."""
-        self.steps += 1
         self.applying.clear()
         self.damage = NO_DAMAGE
+        self._replace_machine(parent)
+
+    def lock_if_keyless(self) -> None:
+        """Lock the replica if it lacks its keys. Writes that it has proposed are still answered when they commit."""
+        if self.store.keys.missing and not self.locked:
+            self._replace_machine(self.partition)
+
+    def unlock(self) -> None:
+        """Serve again. The keys are in memory, no entry is deferred, and a leader has applied its whole log."""
+        self._replace_machine(self.partition)
+        self.events.role_changed(self)
+        self._propose_schema()
+
+    def _replace_machine(self, parent: PartitionMachine | None) -> None:
+        self.steps += 1
         self.partition = self._context.machine(self.store, parent)
+        self.locked = isinstance(self.partition, LockedMachine)
+        if self.locked:
+            self.events.locked(self)
         if (birth := self.partition.lineage.birth) is not None:
             self.keys = birth.keys
         self.partition.items.meter = self.meter
@@ -135,6 +163,9 @@ class HostedReplica:
     def propose_gathered(self) -> None:
         """Propose `payloads` as one group of entries."""
         payloads, self.payloads = self.payloads, []
+        if (schema := self.partition.schema) is not None and schema.encryption is not None:
+            cipher = self.store.keys.cipher_of(schema.encryption)
+            payloads = [encrypt_payload(payload, cipher) for payload in payloads]
         self.perform(self.replica.propose(payloads, self._context.clock.boottime()))
 
     def learn(self, table_id: int, nodes: dict[int, int]) -> None:
@@ -160,6 +191,9 @@ class HostedReplica:
     def want_schema(self, table: Table) -> None:
         """The catalog's description of the table; a leader that serves an older one writes it to the log."""
         self.wanted_schema = table
+        if not self.replica.log_only:
+            self.store.keys.learn(table)
+            self.lock_if_keyless()
         self._propose_schema()
 
     def propose(self, payload: bytes) -> int:
@@ -171,7 +205,7 @@ class HostedReplica:
 
     def _propose_schema(self) -> None:
         wanted, current = self.wanted_schema, self.partition.schema
-        if wanted is None or not (self.replica.may_write() or self.replica.begins_log):
+        if wanted is None or self.locked or not (self.replica.may_write() or self.replica.begins_log):
             return
         if current is None or current.schema_version < wanted.schema_version:
             self.payloads.append(self.partition.propose_schema(wanted))
@@ -204,6 +238,8 @@ class HostedReplica:
             if covered.restarts and covered.membership.voters:
                 context.log.append_membership(self.partition_id, covered.position, covered.membership.encode())
         if effects.append:
+            if context.plain.is_watched and any(map(may_show_items, effects.append)):
+                context.plain.found()
             context.log.append_entries(self.partition_id, effects.append, framed)
         if effects.membership_changed:
             for member in self.replica.membership.members:
@@ -269,7 +305,13 @@ class HostedReplica:
             self.events.apply_later(self, soon=soon)
 
     def _write_to_store(self, entries: Sequence[Entry]) -> None:
-        apply_entries(self.partition, entries, self._context.space, leads=self.replica.role == "leader")
+        space, leads = self._context.space, self.replica.role == "leader"
+        try:
+            apply_entries(self.partition, entries, space, leads=leads)
+        except StoreLocked:  # one of them has named keys that are not in memory
+            self.lock_if_keyless()
+            applied = self.store.applied().position
+            apply_entries(self.partition, [entry for entry in entries if entry.position > applied], space, leads=leads)
 
     def _cannot_apply(self, error: BaseException) -> None:
         if isinstance(error, StoreBroken):

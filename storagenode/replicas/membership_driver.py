@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.topology import PartitionState, Topology
 from trizone.cluster.runtime.clock import Clock
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hand_overs import HandOvers
@@ -78,6 +78,8 @@ class MembershipDriver:
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
         splits = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
+        if hosted.locked:  # a seal may be among its deferred entries
+            splits |= record.split is not None or record.state is PartitionState.SEALED
         if splits or not replica.reconfiguration.may_change():
             return False
         step = next_step(

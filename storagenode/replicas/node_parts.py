@@ -18,8 +18,10 @@ from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.space.disk_space import DiskSpace
+from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
 
@@ -45,3 +47,5 @@ class NodeParts:
     replicas: ReplicaDirectory
     peers: Peers
     hand_overs: HandOvers
+    keys: NodeKeys
+    plain: PlainData

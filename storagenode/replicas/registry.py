@@ -31,9 +31,9 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
-from trizone.storagenode.storage.failed_sync import discard_unsynced
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
+from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError
 
 FIRST_VERSION = 1

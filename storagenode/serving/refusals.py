@@ -23,7 +23,7 @@ def mismatch(hosted: HostedReplica, request: storage_pb2.Request) -> common_pb2.
     if refusal := range_refusal(request, hosted.keys, hosted.partition.split):
         refusal.leader_node = hosted.node_of(hosted.replica.leader)
         return refusal
-    if request.epoch and request.epoch != hosted.replica.epoch:
+    if request.epoch and request.epoch != hosted.replica.epoch and not hosted.locked:
         return hosted.refusal(Refusal.STALE_EPOCH)
     schema = hosted.partition.schema
     if schema is None:

@@ -16,9 +16,11 @@ from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.parts import Defer, responder_of_next
 from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.encrypted import decrypt_payload
 from trizone.storagenode.state.partition import Propose, Repeat
 from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.state.writes.deduplication import reply_from
+from trizone.storagenode.storage.errors import StoreError
 
 ENTRY_BYTES = 512
 """The memory that an entry in flight takes besides its payload."""
@@ -112,4 +114,9 @@ class WriteHandler:
             else:
                 responder.write(failure(internal(REPLY_TRIMMED), 0))
             return
-        responder.write(reply_from(commands.decode(entry.payload), operation_id))
+        try:
+            payload = decrypt_payload(entry.payload, hosted.store.keys)
+        except StoreError:
+            responder.refuse(hosted.not_serving())
+            return
+        responder.write(reply_from(commands.decode(payload), operation_id))

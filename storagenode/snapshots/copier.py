@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -18,10 +19,13 @@ from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.failed_sync import discard_unsynced
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreLocked
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
+from trizone.storagenode.storage.stop_files import discard_unsynced
 from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreCopy, StoreError, StoreFull
 
 SYNC_SECONDS: Final = 3600.0
@@ -69,7 +73,7 @@ class SnapshotCopier:
             await self._sync(hosted)
             try:
                 snapshot = await self._take(hosted)
-                if snapshot is not None and is_wasteful(hosted.store) and self._fits(hosted):
+                if snapshot is not None and not hosted.locked and is_wasteful(hosted.store) and self._fits(hosted):
                     await self._compact(hosted, snapshot)
             except SnapshotCorrupt as error:
                 _log.error("a snapshot that was just taken: %s", error)
@@ -94,8 +98,9 @@ class SnapshotCopier:
         if not has_state(hosted):
             return None
         copy = hosted.store.copy()
+        rank = copy.applied.position, hosted.store.encrypted
         try:
-            same = [each for each in self._folder.all(partition, replica) if each.position == copy.applied.position]
+            same = [each for each in self._folder.all(partition, replica) if each.rank == rank]
             if copy.applied.position == 0:
                 return None
             newest = same[0] if same else self._folder.add(replica, await self._write(hosted, copy))
@@ -120,17 +125,17 @@ class SnapshotCopier:
                 await self._executor.run(partial(self._folder.remove, snapshot))
 
     async def _write(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:
-        applied = copy.applied
+        applied, encrypted = copy.applied, hosted.store.encrypted
         membership = hosted.replica.membership_at(applied.position)
         partition, replica = hosted.partition_id, hosted.replica.replica
-        writer = await self._executor.run(partial(self._folder.begin, partition, replica, applied.position))
+        writer = await self._executor.run(partial(self._folder.begin, partition, replica, applied.position, encrypted))
         try:
             while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
                 await self.pace.take(size)
             manifest = Manifest(
                 partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
             )
-            return await self._executor.run(partial(writer.finish, manifest))
+            return await self._executor.run(partial(writer.finish, replace(manifest, encrypted=encrypted)))
         except (OSError, StoreError):
             with contextlib.suppress(OSError):
                 await self._executor.run(writer.abort)
@@ -160,7 +165,7 @@ class SnapshotCopier:
             raise await self._executor.run(discard) from error
 
     async def restore(self, hosted: HostedReplica, snapshot: Snapshot) -> tuple[Restoration, Store]:
-        """Build a store from a snapshot at the node's rate limit, and verify all its rows.
+        """Build a store from a snapshot at the node's rate limit, and verify its rows if the keys are at hand.
 
         Raises OSError, StoreError, SnapshotCorrupt if the file is damaged, and RowsDamaged if the rows were already
         damaged when they were copied.
@@ -175,7 +180,12 @@ class SnapshotCopier:
                 await self._executor.run(partial(restoration.write, chunk))
                 await self.pace.take(len(chunk))
             store = await self._executor.run(restoration.open)
-            await require_whole(store, self._executor, self.pace.take)
+            store.keys = hosted.store.keys
+            if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
+                store.keys.learn_stored(row)
+                hosted.lock_if_keyless()
+            with contextlib.suppress(StoreLocked):  # its chunks were checked, and the scrub checks its rows later
+                await require_whole(store, self._executor, self.pace.take)
             return restoration, store
         except BaseException:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
@@ -197,9 +207,11 @@ class SnapshotCopier:
 
     async def _catch_up(self, hosted: HostedReplica, store: Store) -> bool:
         """Apply to `store` the entries that the replica has applied since. Returns whether both are now equal."""
+        if hosted.locked or has_deferred(store):
+            return False
         shadow = PartitionMachine(store)
         for _ in range(CATCH_UP_ROUNDS):
-            if hosted.dropped:
+            if hosted.dropped or hosted.locked:
                 return False
             applied = hosted.partition.applied.position
             if shadow.applied.position == applied:
@@ -214,7 +226,7 @@ class SnapshotCopier:
             if due := [entry for entry in entries if entry.position <= applied]:
                 try:
                     shadow.apply(due)
-                except StoreFull:
+                except (StoreFull, StoreLocked):
                     return False
         return False
 

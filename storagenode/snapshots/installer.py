@@ -63,6 +63,7 @@ class Installer:
         self._cluster_id = parts.settings.cluster_id
         self._node = parts.identity.node
         self._folder = parts.folder
+        self._plain = parts.plain
         self._copier = copier
         self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
@@ -214,8 +215,12 @@ class Installer:
             return None
         if not self._copier.space.request(2 * manifest.size):  # the snapshot, and the store that is made from it
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
+        if not manifest.encrypted:
+            self._plain.found()
         writer = await self._executor.run(
-            partial(self._folder.begin, hosted.partition_id, hosted.replica.replica, manifest.position)
+            partial(
+                self._folder.begin, manifest.partition, hosted.replica.replica, manifest.position, manifest.encrypted
+            )
         )
         return _Incoming(manifest, encoded, writer)
 

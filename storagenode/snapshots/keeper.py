@@ -139,4 +139,4 @@ class SnapshotKeeper:
 def _may_compact(hosted: HostedReplica) -> bool:
     """A split and a repair write new files anyway."""
     splits = hosted.partition.observers or hosted.partition.split is not None
-    return has_state(hosted) and not splits and not hosted.damage.reason
+    return has_state(hosted) and not splits and not hosted.damage.reason and not hosted.locked

@@ -39,12 +39,13 @@ class Staged(NamedTuple):
 
 
 class SourceReplaced(StoreError):  # noqa: N818
-    """The replica was dropped or damaged, or got another state, during the copy."""
+    """The replica was dropped, damaged or locked, or got another state, during the copy."""
 
 
 def is_intact(hosted: HostedReplica) -> bool:
     """Whether the replica has a state that may be copied."""
-    return not (hosted.dropped or hosted.replica.log_only or hosted.replica.lacks_state or hosted.damage.reason)
+    replica = hosted.replica
+    return not (hosted.dropped or hosted.locked or replica.log_only or replica.lacks_state or hosted.damage.reason)
 
 
 class LiveCopy:
@@ -109,12 +110,30 @@ class LiveCopies:
         self._stores = stores
         self._executor = executor
         self._pace = pace
+        self._encrypts: dict[tuple[int, int], bool] = {}  # by the partition and replica of each staged store
+
+    @property
+    def has_plain(self) -> bool:
+        """Whether a staged store is not encrypted."""
+        return not all(self._encrypts.values())
 
     @asynccontextmanager
     async def open(
-        self, hosted: HostedReplica, destinations: Sequence[Destination], kinds: Iterable[bytes]
+        self,
+        hosted: HostedReplica,
+        destinations: Sequence[Destination],
+        kinds: Iterable[bytes],
+        *,
+        encrypts: bool = False,
     ) -> AsyncIterator[LiveCopy]:
-        """A copy whose stores are deleted at the end, unless they were put in place. Raises OSError, StoreError."""
+        """A copy whose stores are deleted at the end, unless they were put in place. Raises OSError, StoreError.
+
+        They are encrypted if the source is, or with `encrypts`.
+        """
+        ids, encrypts = [(each.partition, each.replica) for each in destinations], encrypts or hosted.store.encrypted
+        if not self._encrypts.keys().isdisjoint(ids):
+            raise SourceReplaced("another copy is about to replace the store")
+        self._encrypts.update(dict.fromkeys(ids, encrypts))
         restorations: list[Restoration] = []
 
         def stage() -> list[Staged]:
@@ -130,6 +149,11 @@ class LiveCopies:
         try:
             try:
                 staged = await self._executor.run(stage)
+                if not is_intact(hosted) or (hosted.store.encrypted and not encrypts):
+                    raise SourceReplaced("the replica's state was replaced")
+                for each in staged if encrypts else ():
+                    each.store.keys = hosted.store.keys
+                    each.store.write(WriteBatch(encrypts=True))
                 targets = [Target(each.store, to.keys) for each, to in zip(staged, destinations, strict=True)]
                 copy = LiveCopy(hosted, staged, RangeCopy(hosted.store, targets, kinds), self._executor, self._pace)
                 try:
@@ -142,3 +166,5 @@ class LiveCopies:
             await self._executor.run(discard)
         finally:
             discard()  # after a cancellation
+            for each_id in ids:
+                del self._encrypts[each_id]

@@ -40,7 +40,7 @@ class Sealing:
         hosted.held = []
         hosted.propose(encode_seal(command))
         while replica.role == "leader" and replica.epoch == command.epoch:
-            if hosted.partition.split is not None:
+            if hosted.partition.split is not None or hosted.locked:
                 break
             await asyncio.sleep(STEP_SECONDS)
         if hosted.partition.split == command.split:

@@ -24,7 +24,7 @@ class Splits:
     def __init__(
         self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
     ) -> None:
-        copies = LiveCopies(parts.stores, parts.executor, copier.pace)
+        self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace)
         release = Release(copies, copier, parts.folder, parts.log)
 
         def participant(hosted: HostedReplica) -> Participant:

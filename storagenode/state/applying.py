@@ -21,6 +21,7 @@ from trizone.storagenode.state import expiry as expiries
 from trizone.storagenode.state.changes import stream_shards
 from trizone.storagenode.state.changes.readers import ChangeReaders
 from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
 from trizone.storagenode.state.commands.indexes import IndexWriteCommand, ReadCommand, TouchCommand
 from trizone.storagenode.state.commands.regions import (
     ClockCommand,
@@ -94,9 +95,12 @@ class WriteBatchBuilder:
         self._indexes = before.indexes
 
     def add(self, entry: Entry) -> None:
-        """Add one entry."""
+        """Add one entry. Raises StoreLocked if it needs keys that are not in memory, or names such keys."""
         if entry.kind == NORMAL:
-            command, position = commands.decode(entry.payload), entry.position
+            payload = entry.payload
+            if payload[0] == ENCRYPTED:
+                payload = decrypt_payload(payload, self._store.keys)
+            command, position = commands.decode(payload), entry.position
             takes_effect = self.lineage.seal is None or isinstance(command, _AFTER_SEAL)
             if takes_effect and (operation_id := self._add_command(command, position)):
                 self.ids.append(operation_id)
@@ -119,6 +123,10 @@ class WriteBatchBuilder:
             case commands.SchemaCommand():
                 first = self.schema is None and self._store.meta(SCHEMA) is None
                 self.schema = decode_table(command.definition)
+                if self.schema.encryption is not None:
+                    self._store.keys.learn(self.schema)
+                    self._store.keys.require()
+                    self.batch.encrypts |= first
                 self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=first))
                 self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=first)
                 self.local = local_indexes_of(self.schema)

@@ -92,7 +92,7 @@ class _Evaluation:
         key = row_key(self._schema.keys, self._schema.attribute_types, load(entry))
         stored = self._store.get(key)
         if stored is None:
-            raise codec.CorruptItem(f"an entry of a local index stands for no item: {key.hex()}")
+            raise codec.CorruptItem("an entry of a local index stands for no item")
         size, body = codec.opened(key, stored)
         self._page.fetched_units += int(read_units(size, consistent=True))
         self._page.fetched_size += size

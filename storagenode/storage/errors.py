@@ -15,6 +15,10 @@ class StoreBroken(StoreError):  # noqa: N818
     """The store is damaged or its file system failed. Discard it and rebuild it from the log."""
 
 
+class StoreLocked(StoreError):  # noqa: N818
+    """The table's keys are not in memory. Nothing is damaged, and nothing was changed."""
+
+
 class ReadInterrupted(StoreError):  # noqa: N818
     """The store ended a copy or a scan that stayed open across writes. Nothing is damaged: start it again."""
 

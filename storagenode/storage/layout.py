@@ -41,6 +41,9 @@ TOKEN_AGE: Final = b"\x42"
 OPERATION_IDS: Final = b"\x50"
 """+ position of the first id, 8 bytes → CRC-32 u32, milliseconds u64, ids u64 each, then of each the distance of its
 position from the first u32."""
+DEFERRED: Final = b"\x60"
+"""+ position, 8 bytes → a committed entry that waits for the table's keys (state/locked.py). It is not in `VERSIONS`,
+because older releases would then refuse every store."""
 
 VERSIONS: Final = {
     META: 1,
@@ -65,6 +68,8 @@ SUM_KEY: Final = META + b"\x00rows"
 """The sum of the rows' hashes (storagenode.storage.row_sums): version of what is summed u8, position u64, sum u128. A
 store without it, or with that of another position, is of an older release: it is summed when it is opened."""
 SUM_VERSION: Final = 1
+ENCRYPTION_KEY: Final = META + b"\x00encryption"
+"""Takes the place of `SUM_KEY` in an encrypted store (storagenode.storage.encrypted_rows)."""
 RELEASED_KEY: Final = META + b"\x00released"
 """CRC-32 u32, position u64 at which this replica of a sealed partition deleted its children's rows."""
 _NAMED: Final = META + b"\x01"
@@ -157,8 +162,13 @@ def token_age_key(position: int) -> bytes:
     return TOKEN_AGE + _POSITION.pack(position)
 
 
+def deferred_key(position: int) -> bytes:
+    """The key of a deferred entry."""
+    return DEFERRED + _POSITION.pack(position)
+
+
 def position_of(key: bytes) -> int:
-    """The position in the key of a change row, of a token's age or of operation ids."""
+    """The position in the key of a change row, a token's age, operation ids or a deferred entry."""
     return int(_POSITION.unpack_from(key, 1)[0])
 
 

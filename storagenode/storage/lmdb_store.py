@@ -17,12 +17,13 @@ import lmdb
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
-from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, item_moved, row_hash, sum_of
+from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, item_moved, load_sum, row_hash
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, WriteBatch
 
 _Rows: TypeAlias = Iterator[tuple[bytes, bytes]]
@@ -60,17 +61,20 @@ class LmdbStore:
         self._unsynced_folder = None if later_on is None else (later_on, path)
         self._walking = threading.Lock()
         self._sum = RowSum()
+        self.keys, self.encrypted = ReplicaKeys(), False
         try:
             self._claim(partition, replica, copied=copied)
             self._applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
-            kept = layout.decode_sum(self.row(layout.SUM_KEY), self._applied.position)
-            self._sum = RowSum(sum_of(self.rows(*ALL)) if kept is None else kept)
+            self._sum = load_sum(self, self._applied.position)
+            self.encrypted = self.row(layout.ENCRYPTION_KEY) is not None
         except BaseException:
             self._environment.close()
             raise
 
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes by its row key."""
+        if self.encrypted:
+            return self.row(layout.ITEM + key)
         return self._environment.get(layout.ITEM + key)
 
     def collection_size(self, hash_: bytes) -> int:
@@ -84,15 +88,18 @@ class LmdbStore:
         low, high = layout.row_range(start, end, index)
         skipped = len(layout.row_prefix(index))
         walk = _downwards if reverse else _upwards
-        return self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
+        rows = self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
+        return self.keys.decrypt_all(rows, low[:skipped]) if self.encrypted else rows
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""
-        return self._environment.get(key)
+        value = self._environment.get(key)
+        return self.keys.decrypt(key, value) if self.encrypted else value
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         """Rows of any kind with low <= whole key < high."""
-        return self._environment.scan(lambda cursor: _upwards(cursor, low, high, 0))
+        rows = self._environment.scan(lambda cursor: _upwards(cursor, low, high, 0))
+        return self.keys.decrypt_all(rows) if self.encrypted else rows
 
     def meta(self, name: bytes) -> bytes | None:
         """The value of a named metadata row."""
@@ -110,26 +117,34 @@ class LmdbStore:
             self.persist()
         after, moved = self._environment.write(bound(self._write, batch), self._end_walk)
         self._applied = batch.applied
+        self.encrypted |= batch.encrypts
         self._sum.take(after, moved)
 
     def _write(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""
         moved: Moved = []
-        put, delete, replace = writing.put, writing.delete, writing.replace
+        is_encrypted = self.encrypted or batch.encrypts
+        rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
+        put, delete, replace, pop = rows.put, writing.delete, rows.replace, rows.pop
         for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
             key = layout.ITEM + item
-            before = writing.pop(key) if value is None else replace(key, value)
+            before = pop(key) if value is None else replace(key, value)
             moved.append((key, item_moved(key, before, value)))
         for key, value in layout.other_rows(batch):
             if is_summed(key):
-                before = writing.pop(key) if value is None else replace(key, value)
+                before = pop(key) if value is None else replace(key, value)
                 moved.append((key, row_hash(key, value) - row_hash(key, before)))
             elif value is None:
                 delete(key)
             else:
                 put(key, value)
-        after = self._sum.after(moved)
-        put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, after))
+        if is_encrypted:
+            after, row = self._sum.encrypted_after(moved, self.keys)
+            if row is not None:
+                put(layout.ENCRYPTION_KEY, row)
+        else:
+            after = self._sum.after(moved)
+            put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, after))
         if batch.forget_operation_ids_before:
             _forget(writing, batch.forget_operation_ids_before)
         if batch.forget_changes_to:
@@ -138,7 +153,7 @@ class LmdbStore:
 
     def row_sum(self) -> int:
         """The sum of the rows' hashes, from memory."""
-        return self._sum.value
+        return self._sum.current(self.keys)
 
     def begin_walk(self) -> RowWalk:
         """A walk over all rows."""
@@ -207,6 +222,7 @@ class LmdbStore:
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
+        self.encrypted = other.encrypted
         self._on_disk().renamed(file)
 
     def close(self) -> None:
@@ -243,6 +259,23 @@ class LmdbStore:
             writing.put(layout.FORMAT_KEY, ours)
 
         self._environment.write(convert, self._end_walk)
+
+
+class _EncryptedWrites:
+    """The calls of a transaction that take or return values, for an encrypted store."""
+
+    def __init__(self, writing: lmdb.Transaction[bytes], keys: ReplicaKeys) -> None:
+        self._writing, self._encrypt, self._decrypt = writing, keys.encrypt, keys.decrypt
+
+    def put(self, key: bytes, value: bytes) -> object:
+        return self._writing.put(key, self._encrypt(key, value))
+
+    def replace(self, key: bytes, value: bytes) -> bytes | None:
+        before = self._writing.replace(key, self._encrypt(key, value))
+        return before and self._decrypt(key, before)
+
+    def pop(self, key: bytes) -> bytes | None:
+        return self._decrypt(key, self._writing.pop(key))
 
 
 def _upwards(cursor: lmdb.Cursor, low: bytes, high: bytes, skipped: int) -> Iterator[tuple[bytes, bytes]]:

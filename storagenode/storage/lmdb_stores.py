@@ -77,9 +77,12 @@ class LmdbStores:
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
 
     def clear_staged(self) -> None:
-        """Delete the staged stores that an earlier process left."""
+        """Delete the staged and partly restored stores that an earlier process left."""
         if self._disk.exists(self._staging):
             self._disk.remove_tree(self._staging)
+        for ids in self.existing():
+            if self._disk.exists(restored := f"{self._path(*ids)}/{RESTORED_FILE}"):
+                self._disk.remove(restored)
 
     def _restoration(self, partition: int, replica: int, path: str) -> LmdbRestoration:
         return LmdbRestoration(

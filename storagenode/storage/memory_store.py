@@ -10,7 +10,8 @@ from itertools import chain
 from typing import Final
 
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, row_hash, sum_of
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, load_sum, row_hash
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 
 _ROW: Final = struct.Struct("<II")
@@ -26,10 +27,11 @@ class MemoryStore:
         self._sum = RowSum()
         self._open_scans = 0
         self._size = 0
+        self.keys, self.encrypted = ReplicaKeys(), False
 
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes by its row key."""
-        return self._rows.get(layout.ITEM + key)
+        return self.row(layout.ITEM + key)
 
     def collection_size(self, hash_: bytes) -> int:
         """The size of an item collection."""
@@ -40,16 +42,16 @@ class MemoryStore:
     ) -> Generator[tuple[bytes, bytes], None, None]:
         """Rows with start <= key < end, as of the time that the first is read."""
         skipped = len(layout.row_prefix(index))
-        for key, value in self._range(*layout.row_range(start, end, index), reverse=reverse):
+        for key, value in self._plain(self._range(*layout.row_range(start, end, index), reverse=reverse)):
             yield key[skipped:], value
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""
-        return self._rows.get(key)
+        return self.keys.decrypt(key, self._rows.get(key)) if self.encrypted else self._rows.get(key)
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         """Rows of any kind with low <= whole key < high."""
-        yield from self._range(low, high)
+        return self._plain(self._range(low, high))
 
     def meta(self, name: bytes) -> bytes | None:
         """The value of a named metadata row."""
@@ -69,13 +71,18 @@ class MemoryStore:
         if self._open_scans:
             # Copy on write: open scans keep the old rows.
             self._rows, self._keys, self._open_scans = dict(self._rows), list(self._keys), 0
-        moved: Moved = []
+        summed = {key: value for key, value in changes if is_summed(key)}
+        moved: Moved = [(key, row_hash(key, value) - row_hash(key, self.row(key))) for key, value in summed.items()]
+        if self.encrypted or batch.encrypts:
+            changes = [(key, None if value is None else self.keys.encrypt(key, value)) for key, value in changes]
+            after, row = self._sum.encrypted_after(moved, self.keys)
+            changes.append((layout.ENCRYPTION_KEY, row or self._rows[layout.ENCRYPTION_KEY]))
+            self.encrypted = True
+        else:
+            after = self._sum.after(moved)
+            changes.append((layout.SUM_KEY, layout.encode_sum(batch.applied.position, after)))
         for key, value in changes:
-            if is_summed(key):
-                moved.append((key, row_hash(key, value) - row_hash(key, self._rows.get(key))))
             self._put(key, value)
-        after = self._sum.after(moved)
-        self._put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, after))
         self._forget(batch.forget_operation_ids_before)
         if batch.forget_changes_to:
             self._forget_changes(batch.forget_changes_to, layout.changes_to_forget(batch))
@@ -84,7 +91,7 @@ class MemoryStore:
 
     def row_sum(self) -> int:
         """The sum of the rows' hashes."""
-        return self._sum.value
+        return self._sum.current(self.keys)
 
     def begin_walk(self) -> RowWalk:
         """A walk over all rows."""
@@ -136,20 +143,23 @@ class MemoryStore:
         except struct.error as error:
             raise StoreBroken("a copy is cut short") from error
         self._applied = layout.decode_applied(self._rows.get(layout.APPLIED_KEY))
-        kept = layout.decode_sum(self._rows.get(layout.SUM_KEY), self._applied.position)
-        self._sum = RowSum(sum_of(self.rows(*ALL)) if kept is None else kept)
+        self._sum = load_sum(self, self._applied.position)
+        self.encrypted = layout.ENCRYPTION_KEY in self._rows
 
     def take_over(self, other: MemoryStore) -> None:
         """Adopt the other store's rows. The other store must not be used again."""
         self._sum.void()
         self._rows, self._keys, self._applied, self._sum = other._rows, other._keys, other._applied, other._sum
-        self._size = other._size
+        self._size, self.encrypted = other._size, other.encrypted
 
     def close(self) -> None:
         """The rows stay."""
         self._sum.void()
 
-    def _range(self, low: bytes, high: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
+    def _plain(self, rows: Generator[tuple[bytes, bytes], None, None]) -> Generator[tuple[bytes, bytes], None, None]:
+        return self.keys.decrypt_all(rows) if self.encrypted else rows
+
+    def _range(self, low: bytes, high: bytes, *, reverse: bool = False) -> Generator[tuple[bytes, bytes], None, None]:
         rows, keys = self._rows, self._keys
         first, last = bisect_left(keys, low), bisect_left(keys, high)
         self._open_scans += 1

@@ -109,7 +109,9 @@ class RangeCopy:
             if mirrored is not None:
                 batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
                 batch.forget_changes_to = mirrored.forget_changes_to
-            if batch.rows or batch.applied != store.applied():
+                batch.passed_changes = 2 * len(mirrored.changes) + mirrored.passed_changes  # `changes_to_forget`
+            forgets = batch.forget_changes_to and layout.CHANGE in self._kinds
+            if batch.rows or forgets or batch.applied != store.applied():
                 store.write(batch)
 
     def _counted(self, store: Store, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:

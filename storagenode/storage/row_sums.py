@@ -1,8 +1,8 @@
 """The additive checksum of a store: the sum of its rows' hashes, updated with every write.
 
 It covers only rows that the log fully determines. That excludes operation ids and change rows, whose batching and
-deletion vary, and the store's own metadata (owner, applied position). The sum is therefore equal on all replicas at the
-same position. It also matches a full scan, unless rows are damaged, missing or spurious.
+deletion vary, deferred entries, and the store's own metadata (owner, applied position). The sum is therefore equal on
+all unlocked replicas at the same position. It also matches a full scan, unless rows are damaged, missing or spurious.
 
 For items and local index entries it covers only the key and header. The header's checksum covers the rest, so large
 items cost no more than small ones.
@@ -15,11 +15,12 @@ from collections.abc import Generator, Iterable
 from contextlib import closing
 from dataclasses import dataclass, field
 from hashlib import blake2b
-from typing import Final, TypeAlias
+from typing import Final, Protocol, TypeAlias
 
 from trizone.dynamo import codec
 from trizone.dynamo.change import decode_change
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
 from trizone.storagenode.storage.errors import StoreBroken
 
 _PERSON: Final = b"trizone rows 1"
@@ -29,7 +30,7 @@ _LENGTH: Final = struct.Struct("<H")
 _begun: Final = blake2b(digest_size=16, person=_PERSON).copy  # half the time of making a new one
 _number: Final = int.from_bytes
 _WITH_HEADER: Final = (layout.ITEM[0], layout.TOMBSTONE[0], layout.LOCAL_INDEX[0])
-_NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0])
+_NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0], layout.DEFERRED[0])
 _OWN: Final = layout.META + b"\x00"
 _PLAIN: Final = (layout.META[0], layout.EXPIRY[0])
 """Rows without their own checksum. Only the sum detects their corruption."""
@@ -163,12 +164,34 @@ class RowWalk:
 DAMAGED_TOLD_MAX: Final = 3
 
 
+class _Rows(Protocol):
+    def row(self, key: bytes) -> bytes | None: ...
+
+    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]: ...
+
+
 class RowSum:
     """The kept sum of one store, and the walk that follows its writes."""
 
-    def __init__(self, value: int = 0) -> None:
+    def __init__(self, value: int = 0, encrypted: bytes | None = None) -> None:
+        """`encrypted`: the row `layout.ENCRYPTION_KEY`. Then `value` is of no use before `current` was called."""
         self.value = value
+        self._encrypted = encrypted
         self._walk: RowWalk | None = None
+
+    def current(self, keys: ReplicaKeys) -> int:
+        """The sum. Raises StoreLocked, StoreBroken."""
+        if self._encrypted is not None:
+            self.value, self._encrypted = keys.decode_sum(self._encrypted), None
+        return self.value
+
+    def encrypted_after(self, changes: Moved, keys: ReplicaKeys) -> tuple[int, bytes | None]:
+        """As `after`, with the new row `layout.ENCRYPTION_KEY`. Without keys only deferred entries are written."""
+        if keys.cipher is None and not changes:
+            return self.value, None
+        self.current(keys)
+        after = self.after(changes)
+        return after, keys.encode_sum(after)
 
     def begin_walk(self) -> RowWalk:
         """Start a walk, replacing any running one."""
@@ -191,6 +214,15 @@ class RowSum:
         self.value = value
         if self._walk is not None:
             self._walk.moved(changes)
+
+
+def load_sum(store: _Rows, position: int) -> RowSum:
+    """The sum of a store that has just been opened at `position`. Raises StoreBroken."""
+    if (encrypted := store.row(layout.ENCRYPTION_KEY)) is not None:
+        record_in(encrypted)
+        return RowSum(0, encrypted)
+    kept = layout.decode_sum(store.row(layout.SUM_KEY), position)
+    return RowSum(sum_of(store.rows(*ALL)) if kept is None else kept)
 
 
 def sum_of(rows: Generator[tuple[bytes, bytes], None, None]) -> int:

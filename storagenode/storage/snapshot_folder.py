@@ -3,6 +3,8 @@
     PARTITION-REPLICA-POSITION.data       16 hexadecimal digits each; the replica is the one that keeps it here
     PARTITION-REPLICA-POSITION.manifest   makes it a snapshot
 
+The name of an encrypted store's snapshot ends in `-e`, so that it can replace a plain one of the same position.
+
 All calls except `newest` block. A partition has one snapshot writer at a time. Several tasks may remove snapshots, so
 one may disappear just before it is read.
 """
@@ -11,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk, File
@@ -54,7 +56,16 @@ class Snapshot:
     @property
     def name(self) -> str:
         """Its files' name."""
-        return f"{self.partition:016x}-{self.replica:016x}-{self.position:016x}"
+        return _name(self.partition, self.replica, self.position, self.manifest.encrypted)
+
+    @property
+    def rank(self) -> tuple[int, bool]:
+        """A snapshot replaces those of a lower rank."""
+        return self.position, self.manifest.encrypted
+
+
+def _name(partition: int, replica: int, position: int, encrypted: bool) -> str:
+    return f"{partition:016x}-{replica:016x}-{position:016x}{'-e' if encrypted else ''}"
 
 
 class SnapshotWriter:
@@ -86,17 +97,7 @@ class SnapshotWriter:
 
     def finish(self, manifest: Manifest) -> Manifest:
         """Complete the snapshot by writing `manifest` with the data's size and checksums. Raises OSError."""
-        made = Manifest(
-            manifest.partition,
-            manifest.replica,
-            manifest.position,
-            manifest.epoch,
-            manifest.membership_version,
-            manifest.membership,
-            self._size,
-            tuple(self._checksums),
-            manifest.chunk_bytes,
-        )
+        made = replace(manifest, size=self._size, checksums=tuple(self._checksums))
         self._file.sync()
         self._file.close()
         self._disk.sync_directory(self._folder)
@@ -158,7 +159,7 @@ class SnapshotFolder:
             if name.partition(".")[0] not in whole or not name.endswith((_DATA, _MANIFEST)):
                 self._disk.remove(f"{self._folder}/{name}")
         for snapshots in self._found.values():
-            snapshots.sort(key=lambda snapshot: snapshot.position)
+            snapshots.sort(key=lambda snapshot: snapshot.rank)
 
     def _read(self, name: str) -> Snapshot | None:
         manifest = decode_manifest(read_file(self._disk, f"{self._folder}/{name}") or b"")
@@ -177,9 +178,9 @@ class SnapshotFolder:
         """The replica's snapshots, the newest last; from memory."""
         return list(self._of(partition, replica))
 
-    def begin(self, partition: int, replica: int, position: int) -> SnapshotWriter:
+    def begin(self, partition: int, replica: int, position: int, encrypted: bool = False) -> SnapshotWriter:
         """Begin a snapshot at a position at which the replica keeps none. Raises OSError."""
-        name = f"{partition:016x}-{replica:016x}-{position:016x}"
+        name = _name(partition, replica, position, encrypted)
         assert all(snapshot.name != name for snapshot in self._of(partition, replica)), "a snapshot never changes"
         return SnapshotWriter(self._disk, self._folder, name)
 
@@ -188,7 +189,7 @@ class SnapshotFolder:
         snapshot = Snapshot(replica, manifest)
         snapshots = self._of(manifest.partition, replica)
         snapshots.append(snapshot)
-        snapshots.sort(key=lambda snapshot: snapshot.position)
+        snapshots.sort(key=lambda snapshot: snapshot.rank)
         return snapshot
 
     def read(self, snapshot: Snapshot) -> SnapshotReader:
@@ -209,7 +210,7 @@ class SnapshotFolder:
     def remove_older(self, than: Snapshot) -> None:
         """Remove the snapshots of the same replica that this one replaces."""
         for snapshot in self.all(than.partition, than.replica):
-            if snapshot.position < than.position:
+            if snapshot.rank < than.rank:
                 self.remove(snapshot)
 
     def remove_all(self, partition: int, replica: int) -> None:

@@ -18,6 +18,8 @@ from trizone.dynamo.checksum import crc32
 
 MAGIC: Final = b"TzS\x01"
 """Ends in the version of the format."""
+ENCRYPTED_MAGIC: Final = b"TzS\x02"
+"""The same form, for the copy of an encrypted store."""
 CHUNK_BYTES: Final = 256 << 10
 """The unit of writing, checking, reading and sending. One chunk blocks the event loop for under a millisecond."""
 
@@ -38,6 +40,7 @@ class Manifest:
     size: int
     checksums: tuple[int, ...]
     chunk_bytes: int = CHUNK_BYTES
+    encrypted: bool = False
 
     @property
     def chunks(self) -> int:
@@ -66,14 +69,14 @@ def encode_manifest(manifest: Manifest) -> bytes:
         len(manifest.membership),
     )
     rest = fixed + manifest.membership + struct.pack(f"<{len(manifest.checksums)}I", *manifest.checksums)
-    return MAGIC + _CHECKSUM.pack(crc32(rest)) + rest
+    return (ENCRYPTED_MAGIC if manifest.encrypted else MAGIC) + _CHECKSUM.pack(crc32(rest)) + rest
 
 
 def decode_manifest(data: bytes) -> Manifest | None:
     """Decode a manifest. Returns None if it is damaged or has an unknown format."""
     start = len(MAGIC) + _CHECKSUM.size
     rest = data[start:]
-    if len(rest) < _FIXED.size or not data.startswith(MAGIC):
+    if len(rest) < _FIXED.size or not data.startswith((MAGIC, ENCRYPTED_MAGIC)):
         return None
     if _CHECKSUM.unpack_from(data, len(MAGIC))[0] != crc32(rest):
         return None
@@ -84,4 +87,5 @@ def decode_manifest(data: bytes) -> Manifest | None:
         return None
     checksums = struct.unpack_from(f"<{chunks}I", rest, at)
     membership = rest[_FIXED.size : at]
-    return Manifest(partition, replica, position, epoch, version, membership, size, checksums, chunk_bytes)
+    encrypted = data.startswith(ENCRYPTED_MAGIC)
+    return Manifest(partition, replica, position, epoch, version, membership, size, checksums, chunk_bytes, encrypted)

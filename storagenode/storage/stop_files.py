@@ -19,7 +19,7 @@ from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.store import StoreBroken, StoreError, Stores
 
 _BOOT: Final = "boot"
 _MOUNT: Final = "mount"
@@ -102,3 +102,18 @@ def forget_clean(disk: Disk, directory: str) -> None:
 def record_clean(disk: Disk, directory: str) -> None:
     """After the last write, when every environment was synced."""
     replace_file(disk, directory, _CLEAN, b"")
+
+
+def discard_unsynced(stores: Stores, partition: int, replica: int, cause: StoreError) -> StoreBroken:
+    """Discard the closed store, and return the error that stops the node. Blocks.
+
+    After a failed sync the kernel may have dropped its pages, and reports that only once.
+    """
+    failure = f"the store of partition {partition} could not be made durable ({cause})"
+    try:
+        stores.discard(partition, replica)
+    except OSError as error:
+        return StoreBroken(f"{failure}, and removing it failed too ({error}): check the disk and restart the machine")
+    return StoreBroken(
+        f"{failure} and was thrown away: start the node again, and it is rebuilt from its snapshot and the log"
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from typing import NamedTuple, Protocol
 
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.write_batch import EMPTY, SCHEMA, Applied, IndexCount, OperationIdRow, WriteBatch
@@ -59,6 +60,12 @@ class StoreCopy(Protocol):
 
 class Store(Protocol):
     """The applied state of one partition replica. Reads see whole writes only. Errors are StoreErrors."""
+
+    keys: ReplicaKeys
+    """Set by its user. Without their cipher, whatever needs an item or the sum of an encrypted store raises
+    StoreLocked."""
+    encrypted: bool
+    """Whether its files hold items only in envelopes. Callers always see plain rows."""
 
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes, header included, by its row key."""
@@ -204,7 +211,7 @@ class Stores(Protocol):
         ...
 
     def clear_staged(self) -> None:
-        """Delete the staged stores that an earlier process left."""
+        """Delete the staged and partly restored stores that an earlier process left."""
         ...
 
     def retire(self, partition: int, replica: int) -> None:

@@ -71,6 +71,8 @@ class WriteBatch:
     """Operation id rows that end before this position are deleted, a few per write."""
     forget_changes_to: int = 0
     """Change rows up to this position are deleted, some per write."""
+    encrypts: bool = False
+    """The store, which has never held an item, is encrypted from this write on."""
 
     def set_operation_ids(self, stamp_ms: int, ids: Sequence[int], positions: Sequence[int]) -> None:
         """Set the ids of this batch's entries, as in `OperationIdRow`. Without any id nothing is kept."""

@@ -21,6 +21,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
+from trizone.storagenode.storage.errors import StoreLocked
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.upkeep.repair import Repairs
@@ -117,6 +118,8 @@ class Scrub:
                     self._found(hosted, walk)
                 before, work = work, walk.size + walk.rows * ROW_BYTES
                 await self._pace.take(work - before)
+        except StoreLocked:
+            return
         except StoreBroken as error:
             if _may_be_checked(hosted):
                 self._repairs.damaged(hosted, f"its store cannot be read ({error})", hidden=True)
@@ -259,8 +262,8 @@ class Scrub:
 
 
 def _may_be_checked(hosted: HostedReplica) -> bool:
-    """Whether the replica has its state and nothing is known to be wrong with it."""
-    return not (hosted.dropped or hosted.replica.lacks_state or hosted.damage.reason)
+    """Whether the replica has its state and its keys, and nothing is known to be wrong with it."""
+    return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.damage.reason)
 
 
 def _split(sums: bytes) -> list[int]:

@@ -8,6 +8,7 @@ from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.pace import LoadDetector
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.settling import Settling
@@ -22,4 +23,5 @@ class NodeUpkeep:
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
         self.settling = Settling(parts, calls)
         expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
-        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, expiry.run)
+        self.locking = Locking(parts, snapshots.installer)
+        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, expiry.run, self.locking.run)

@@ -94,7 +94,7 @@ def verify(key: bytes, stored: bytes | memoryview) -> None:
     view = memoryview(stored)
     (expected,) = _CRC.unpack_from(view, _HEADER.size)
     if _checksum(view[: _HEADER.size], key, view[_BODY:]) != expected:
-        raise CorruptItem(f"checksum mismatch in {len(stored)} bytes at key {key.hex()}")
+        raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")
 
 
 def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
@@ -104,7 +104,7 @@ def opened(key: bytes, stored: bytes) -> tuple[int, bytes]:
     size, expected = _SIZE_AND_CRC.unpack_from(stored)
     body = stored[_BODY:]
     if crc32(body, crc32(key + stored[:_CRC_AT])) != expected:
-        raise CorruptItem(f"checksum mismatch in {len(stored)} bytes at key {key.hex()}")
+        raise CorruptItem(f"checksum mismatch in {len(stored)} bytes")
     return size, body
 
 

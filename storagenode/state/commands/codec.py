@@ -14,6 +14,8 @@ Layout, little endian, after one byte of format version and one byte of command:
 * SEAL: see `lineage`.
 * REGIONAL, TOMBSTONES, CLOCK, CUT_OFF: see `regions`.
 
+An encrypted table wraps them: see `encrypted`.
+
 A command's number never changes its meaning (docs/developing/data-format.md).
 """
 

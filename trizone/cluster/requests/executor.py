@@ -313,7 +313,9 @@ class Executor:
         if refusal.reason == refusal.DEADLINE and request.deadline - now < PAUSE_MAX:
             self._finish(request, overloaded(may_have_written=not is_client_read(request.call)))
             return
-        sent = SentVersions(request.call.table.schema_version, request.epoch, request, request.call.any_replica)
+        call = request.call
+        may_have_written = settles(call) or (bool(request.hops or request.pauses) and not is_client_read(call))
+        sent = SentVersions(call.table.schema_version, request.epoch, request, call.any_replica, may_have_written)
         self._next(request, after_refusal(self._routes, request.partition, node, refusal, sent, now))
 
     def _broken(self, lane: Lane) -> None:

@@ -15,7 +15,7 @@ import msgspec
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.wire import common_pb2
-from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.errors import ApiError, unavailable, validation
 
 PAUSE_MIN = 0.020
 PAUSE_MAX = 0.100
@@ -23,6 +23,9 @@ HOPS_MAX = 2
 """Consecutive retries without backoff: enough to try each of three replicas once."""
 SUSPICION = 0.5
 """Seconds for which a node that broke its stream or fell silent is asked only if there is no other."""
+
+KEYLESS_MAX = 30
+"""Consecutive refusals by replicas that lack the table's keys before a request fails: about a second."""
 
 UNANSWERED_SLACK = 64
 """How many more outstanding requests than another a node may have before eventually consistent reads avoid it."""
@@ -61,6 +64,7 @@ class RetryCounts(msgspec.Struct, kw_only=True):
 
     hops: int = 0
     pauses: int = 0
+    keyless: int = 0
 
     def again(self, node: int, *, news: bool) -> Retry:
         """Retry immediately if there is a new hint (`news`) and hops remain; otherwise back off."""
@@ -81,6 +85,7 @@ class SentVersions:
     epoch: int
     tries: RetryCounts
     any_replica: bool = False
+    may_have_written: bool = False
 
 
 class LaneLoad(Protocol):
@@ -211,8 +216,13 @@ def after_refusal(
     routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
 ) -> Next:
     """What to do with a request that `node` refused. Learns from the refusal."""
+    sent.tries.keyless = sent.tries.keyless + 1 if refusal.reason == _Reason.KEY_UNAVAILABLE else 0
     match refusal.reason:
-        case _Reason.NOT_LEADER:
+        case _Reason.KEY_REFUSED:  # a ValidationException promises that nothing was written
+            return Fail(unavailable(refusal.detail) if sent.may_have_written else validation(refusal.detail))
+        case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
+            return Fail(unavailable(refusal.detail))
+        case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
             if refusal.leader_node == node:

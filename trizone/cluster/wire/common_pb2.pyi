@@ -22,6 +22,8 @@ class Refusal(_message.Message):
         NOT_READY: _ClassVar[Refusal.Reason]
         DEADLINE: _ClassVar[Refusal.Reason]
         OUT_OF_RANGE: _ClassVar[Refusal.Reason]
+        KEY_REFUSED: _ClassVar[Refusal.Reason]
+        KEY_UNAVAILABLE: _ClassVar[Refusal.Reason]
     UNSPECIFIED: Refusal.Reason
     NOT_LEADER: Refusal.Reason
     NO_SUCH_PARTITION: Refusal.Reason
@@ -33,6 +35,8 @@ class Refusal(_message.Message):
     NOT_READY: Refusal.Reason
     DEADLINE: Refusal.Reason
     OUT_OF_RANGE: Refusal.Reason
+    KEY_REFUSED: Refusal.Reason
+    KEY_UNAVAILABLE: Refusal.Reason
     REASON_FIELD_NUMBER: _ClassVar[int]
     LEADER_NODE_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "short_of_space", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "short_of_space", "encrypted", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -18,6 +18,7 @@ class Report(_message.Message):
     DISK_FREE_FIELD_NUMBER: _ClassVar[int]
     TRASH_BYTES_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     DROPPED_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     HEARD_NODES_FIELD_NUMBER: _ClassVar[int]
@@ -36,6 +37,7 @@ class Report(_message.Message):
     disk_free: int
     trash_bytes: int
     short_of_space: bool
+    encrypted: bool
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     dropped_replicas: _containers.RepeatedScalarFieldContainer[int]
     heard_nodes: _containers.RepeatedScalarFieldContainer[int]
@@ -45,7 +47,7 @@ class Report(_message.Message):
     cpu_busy: float
     cpu_spare: float
     supported_level: int
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., encrypted: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ...) -> None: ...
 
 class JobProgress(_message.Message):
     __slots__ = ("job", "done", "total", "finished", "checkpoint")
@@ -94,7 +96,7 @@ class SplitReport(_message.Message):
     def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: bool = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: bool = ...) -> None: ...
 
 class ReplicaReport(_message.Message):
-    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "split")
+    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -113,6 +115,7 @@ class ReplicaReport(_message.Message):
     LEARNERS_FIELD_NUMBER: _ClassVar[int]
     LACKS_STATE_FIELD_NUMBER: _ClassVar[int]
     LOG_ONLY_FIELD_NUMBER: _ClassVar[int]
+    LOCKED_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     replica: int
@@ -132,8 +135,9 @@ class ReplicaReport(_message.Message):
     learners: _containers.RepeatedScalarFieldContainer[int]
     lacks_state: bool
     log_only: bool
+    locked: bool
     split: SplitReport
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: bool = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: bool = ..., log_only: bool = ..., locked: bool = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ...) -> None: ...
 
 class CatalogRequest(_message.Message):
     __slots__ = ("cluster_id",)

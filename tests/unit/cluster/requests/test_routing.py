@@ -9,9 +9,11 @@ import pytest
 from tests.support.fakes.router import ONES, ZERO, partition
 from trizone.cluster.requests.routing import (
     HOPS_MAX,
+    KEYLESS_MAX,
     SUSPICION,
     UNANSWERED_SLACK,
     AwaitCatalog,
+    Fail,
     Retry,
     RetryCounts,
     Routes,
@@ -166,3 +168,21 @@ def test_reads_that_any_replica_can_do_avoid_suspected_nodes() -> None:
     routes = Routes()
     routes.suspect(2, now=0.0)
     assert routes.any_node(PLACE, {}, now=0.0) == 3
+
+
+@pytest.mark.parametrize(("may_have_written", "error"), [(False, "ValidationException"), (True, "ServiceUnavailable")])
+def test_a_refused_key_fails_at_once_and_never_denies_a_write_that_may_be_there(may_have_written, error) -> None:
+    sent = SentVersions(1, 0, RetryCounts(), may_have_written=may_have_written)
+    found = after_refusal(Routes(), PLACE, 2, Refusal(reason=Refusal.KEY_REFUSED, detail="disabled"), sent, now=0.0)
+    assert isinstance(found, Fail)
+    assert (found.error.type, found.error.message) == (error, "disabled")
+
+
+def test_replicas_without_keys_are_tried_in_turn_until_none_has_had_them_for_a_while() -> None:
+    routes, tries, keyless = Routes(), RetryCounts(), Refusal(reason=Refusal.KEY_UNAVAILABLE, detail="no keys")
+    assert refuse(routes, 2, tries, keyless) == Retry(3, 0.0)
+    refuse(routes, 3, tries, Refusal(reason=Refusal.NOT_LEADER))  # this one has them
+    *retried, last = [refuse(routes, 2, tries, keyless) for _ in range(KEYLESS_MAX)]
+    assert all(isinstance(each, Retry) for each in retried)
+    assert isinstance(last, Fail)
+    assert (last.error.type, last.error.message) == ("ServiceUnavailable", "no keys")

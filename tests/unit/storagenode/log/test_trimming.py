@@ -117,3 +117,24 @@ def test_a_restarted_partition_begins_after_the_snapshot(disk: SimulatedDisk, lo
     replica = recovered.replicas[P]
     assert (replica.snapshot_epoch, replica.snapshot_position) == (3, 12)
     assert (replica.first_position, replica.last_position, replica.epochs) == (13, 14, ((4, 13),))
+
+
+def test_after_beginning_afresh_no_file_keeps_anything_of_trimmed_segments(disk: SimulatedDisk, log: NodeLog) -> None:
+    def files_with(payload: bytes) -> list[str]:
+        return [path for path in disk.files() if payload in disk.open(path).read_at(0, disk.size_of(path))]
+
+    old = entries(1, 1, size=1000)[0].payload
+    log.append_entries(P, entries(1, 1, size=1000))
+    last = fill_segments(log, P, 2, 3)
+    newest = log.read(P, last, 1)[0].payload
+    log.forget_before(2)
+    log.recycle()
+    assert [path for path in files_with(old) if path.endswith(".spare")]
+    log.begin_afresh()
+    flush(log)
+    assert not log.is_fresh
+    log.forget_before(log.fresh_segment)
+    log.recycle()
+    assert (log.is_fresh, files_with(old), files_with(newest)) == (True, [], [])
+    log.close()
+    assert open_log(disk)[1].incarnation == 2

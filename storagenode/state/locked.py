@@ -1,0 +1,125 @@
+"""The state machine of a replica that lacks its table's keys.
+
+It keeps committed entries as they are, in `layout.DEFERRED` rows, and advances the store's position. So snapshots cover
+them, the node's log is trimmed, and replicas are rebuilt, all without keys. Once the keys are there, the rows are
+applied and deleted in the same writes. A row's value is a CRC-32, the epoch (u64), the kind (u8) and the payload.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import struct
+from collections.abc import Sequence
+from contextlib import closing
+from typing import Any, Final, cast
+
+from msgspec.structs import replace
+
+from trizone.replication.messages import Entry
+from trizone.storagenode.state.in_flight import InFlightMaps
+from trizone.storagenode.state.lineage import load_lineage
+from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.writes.deduplication import Deduplication
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.store import Applied, Store, StoreBroken, WriteBatch
+
+STEP_ENTRIES: Final = 256
+STEP_BYTES: Final = 512 << 10
+
+_HEAD: Final = struct.Struct("<QB")
+_ALL_DEFERRED: Final = (layout.DEFERRED, layout.prefix_end(layout.DEFERRED))
+
+
+def has_deferred(store: Store) -> bool:
+    """Whether the store's rows lag behind its position."""
+    with closing(store.rows(*_ALL_DEFERRED)) as rows:
+        return next(rows, None) is not None
+
+
+class LockedMachine(PartitionMachine):
+    """Like that of a log replica, it has no schema, items, marks or readers, so nothing is served from it.
+
+    `before`: a machine of the same state, whose operation ids need not be read again.
+    """
+
+    def __init__(self, store: Store, before: PartitionMachine | None = None) -> None:
+        super().__init__(MemoryStore())
+        self._locked_store = store
+        self._replaying: PartitionMachine | None = None
+        self.deduplication = Deduplication(store, InFlightMaps(), None if before is None else before.deduplication)
+        self._follow_lineage()
+        self.deferred_bytes = 0
+        """Of the entries that this machine has deferred."""
+
+    @property
+    def applied(self) -> Applied:
+        """The position includes deferred entries; the counts do not."""
+        return self._locked_store.applied()
+
+    def apply(self, entries: Sequence[Entry]) -> None:
+        """Defer committed entries."""
+        last = entries[-1]
+        assert last.position == self.applied.position + len(entries), "an entry is skipped or applied twice"
+        batch = WriteBatch(replace(self.applied, position=last.position, epoch=last.epoch))
+        for entry in entries:
+            row = layout.checked(_HEAD.pack(entry.epoch, entry.kind) + entry.payload)
+            batch.rows[layout.deferred_key(entry.position)] = row
+        self._locked_store.write(batch)
+        self.deferred_bytes += sum(len(entry.payload) for entry in entries)
+
+    def replay_some(self) -> bool:
+        """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
+        if entries := self._oldest():
+            if self._replaying is None:
+                view = cast(Store, _Rewound(self._locked_store, entries[0].position - 1))
+                self._replaying = PartitionMachine(view, parent=self)
+                self.deduplication.applied = self._replaying.deduplication.applied
+            first = self._replaying.applied.position + 1
+            if [entry.position for entry in entries] != list(range(first, first + len(entries))):
+                raise StoreBroken("a deferred entry is missing")
+            self._replaying.apply(entries)
+            self._follow_lineage()
+        if has_deferred(self._locked_store):
+            return False
+        if self._replaying is not None and self._replaying.applied.position != self.applied.position:
+            raise StoreBroken("a deferred entry is missing")
+        return True
+
+    def _follow_lineage(self) -> None:
+        self.lineage = load_lineage(self._locked_store)
+        self.split = None if self.lineage.seal is None else self.lineage.seal.split
+
+    def _oldest(self) -> list[Entry]:
+        entries: list[Entry] = []
+        size = 0
+        with closing(self._locked_store.rows(*_ALL_DEFERRED)) as rows:
+            for key, value in rows:
+                data = layout.unchecked(value)
+                epoch, kind = _HEAD.unpack_from(data)
+                entries.append(Entry(epoch, layout.position_of(key), data[_HEAD.size :], kind))
+                size += len(data)
+                if len(entries) >= STEP_ENTRIES or size >= STEP_BYTES:
+                    break
+        return entries
+
+
+class _Rewound:
+    """A store as of the position that its rows have reached. A write deletes the deferred entries that it applies."""
+
+    def __init__(self, store: Store, position: int) -> None:
+        self._store = store
+        self._position = position
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._store, name)
+
+    def applied(self) -> Applied:
+        return replace(self._store.applied(), position=self._position)
+
+    def write(self, batch: WriteBatch) -> None:
+        held, reached = self._store.applied(), batch.applied.position
+        done = dict.fromkeys(map(layout.deferred_key, range(self._position + 1, reached + 1)))
+        applied = replace(batch.applied, position=held.position, epoch=held.epoch)
+        self._store.write(dataclasses.replace(batch, applied=applied, rows=batch.rows | done))
+        self._position = reached

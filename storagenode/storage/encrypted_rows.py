@@ -1,0 +1,139 @@
+"""The rows of an encrypted store, and the keys that a replica needs for them. Pure.
+
+A store is encrypted from its first row on, or never. The values of `ENCRYPTED_KINDS` are envelopes whose associated
+data is the row's key. It names no partition or replica, because rows move. Row sums cover the plain values.
+
+The row `layout.ENCRYPTION_KEY` marks such a store. It holds an envelope of the row sum (u128), which would confirm a
+guess at an item, and then a CRC-32 and the `KeyRecord` as JSON. So every copy of a store names the keys that open it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from contextlib import closing
+from typing import Final
+
+import msgspec
+
+from trizone.cluster.encryption.envelope import OVERHEAD_BYTES, EnvelopeError, TableCipher
+from trizone.dynamo import codec
+from trizone.dynamo.table import Table, TableKeys
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
+
+ENCRYPTED_KINDS: Final = frozenset(layout.ITEM + layout.LOCAL_INDEX + layout.CHANGE + layout.PENDING + layout.TOKEN)
+"""The other rows hold only row keys, numbers and the table's definition."""
+UNREADABLE: Final = bytes((codec.VERSION,)).ljust(codec.HEADER_SIZE, b"\xff")
+"""Stands for a value that does not decrypt. It fails the checksum of every kind, as a damaged plain row does."""
+
+_SUM_BYTES: Final = 16
+_RECORD_AT: Final = _SUM_BYTES + OVERHEAD_BYTES
+
+
+class KeyRecord(msgspec.Struct, frozen=True, array_like=True):
+    """A table's keys as of one version of its schema."""
+
+    schema_version: int
+    keys: TableKeys
+
+
+def record_in(row: bytes) -> KeyRecord:
+    """The keys that the row `layout.ENCRYPTION_KEY` names. Raises StoreBroken."""
+    try:
+        return msgspec.json.decode(layout.unchecked(row[_RECORD_AT:]), type=KeyRecord)
+    except msgspec.DecodeError as error:
+        raise StoreBroken("the row with the store's keys has another form") from error
+
+
+class ReplicaKeys:
+    """The newest keys that a replica knows from the catalog, its log or its store. All its stores share them.
+
+    `find` gives the cipher of keys that are in memory and not refused. Methods that need one raise StoreLocked.
+    """
+
+    def __init__(self, find: Callable[[TableKeys], TableCipher | None] = lambda _: None) -> None:
+        self.record: KeyRecord | None = None
+        self.cipher: TableCipher | None = None
+        self._find = find
+        self._encoded = b""
+
+    @property
+    def missing(self) -> bool:
+        """Whether the table has keys that cannot be used now."""
+        return self.cipher is None and self.record is not None
+
+    def learn(self, table: Table) -> None:
+        """Take the keys of this definition, if they are newer."""
+        if table.encryption is not None:
+            self._take(KeyRecord(table.schema_version, table.encryption), replaces_others=False)
+
+    def learn_stored(self, row: bytes) -> None:
+        """The same for a store's row. If the catalog has a different set of keys, only these can open the store."""
+        self._take(record_in(row), replaces_others=True)
+
+    def _take(self, record: KeyRecord, *, replaces_others: bool) -> None:
+        known = self.record
+        if known is None or (
+            record.schema_version > known.schema_version if record.keys.id == known.keys.id else replaces_others
+        ):
+            self.record, self._encoded = record, layout.checked(msgspec.json.encode(record))
+            self.refresh()
+
+    def refresh(self) -> None:
+        """The keys may have arrived, or been refused."""
+        self.cipher = None if self.record is None else self._find(self.record.keys)
+
+    def require(self) -> TableCipher:
+        """The cipher, which opens all that was ever encrypted for the replica."""
+        if self.cipher is None:
+            raise StoreLocked("the table's keys are not in memory")
+        return self.cipher
+
+    def cipher_of(self, keys: TableKeys) -> TableCipher:
+        """The cipher that encrypts with the last of `keys`, which may be older than the newest."""
+        known = self.record
+        is_older = known is not None and keys.id == known.keys.id and len(keys.data_keys) < len(known.keys.data_keys)
+        return (self._find(keys) if is_older else None) or self.require()
+
+    # --- rows ---
+
+    def decrypt(self, key: bytes, value: bytes | None) -> bytes | None:
+        """The plain value of any row of an encrypted store."""
+        if value is None or key[0] not in ENCRYPTED_KINDS:
+            return value
+        try:
+            return (self.cipher or self.require()).open(value, key)
+        except EnvelopeError:
+            return UNREADABLE
+
+    def decrypt_all(
+        self, rows: Generator[tuple[bytes, bytes], None, None], prefix: bytes = b""
+    ) -> Generator[tuple[bytes, bytes], None, None]:
+        """The same for rows whose keys lack `prefix`. A scan that has begun keeps its cipher."""
+        cipher = self.cipher
+        with closing(rows):
+            for key, value in rows:
+                whole = prefix + key
+                if whole[0] not in ENCRYPTED_KINDS:
+                    yield key, value
+                    continue
+                try:
+                    plain = (cipher or self.require()).open(value, whole)
+                except EnvelopeError:
+                    plain = UNREADABLE
+                yield key, plain
+
+    def encrypt(self, key: bytes, value: bytes) -> bytes:
+        """The stored value of any row of an encrypted store."""
+        return (self.cipher or self.require()).seal(value, key) if key[0] in ENCRYPTED_KINDS else value
+
+    def encode_sum(self, value: int) -> bytes:
+        """The value of the row `layout.ENCRYPTION_KEY`."""
+        return self.require().seal(value.to_bytes(_SUM_BYTES, "little"), layout.ENCRYPTION_KEY) + self._encoded
+
+    def decode_sum(self, row: bytes) -> int:
+        """The row sum in that row. Raises StoreBroken."""
+        try:
+            return int.from_bytes(self.require().open(row[:_RECORD_AT], layout.ENCRYPTION_KEY), "little")
+        except EnvelopeError as error:
+            raise StoreBroken("the sum of the store's rows is damaged") from error

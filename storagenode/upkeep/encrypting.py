@@ -1,0 +1,143 @@
+"""Encrypts the stores of existing tables while they serve, and then removes every plain copy from the node's disk.
+
+A store is copied into a new file, since free pages keep old rows. Once no store is plain, the log begins a fresh
+segment, snapshots let the older ones go, and the trash is emptied. Every step follows from what is on the disk, so a
+restart just repeats the unfinished ones.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from functools import partial
+from typing import Final
+
+from trizone.cluster.key_range import ALL_KEYS
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.splits.live_copy import Destination, LiveCopies, SourceReplaced, is_intact
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreError, StoreFull, is_out_of_space
+from trizone.storagenode.storage.range_copy import SourceDamaged
+from trizone.storagenode.storage.store import WriteBatch
+
+CHECK_SECONDS: Final = 1.0
+RETRY_SECONDS: Final = 10.0
+"""The pause after a store could not be copied, such as on a full disk."""
+
+_log = logging.getLogger(__name__)
+
+
+class Encrypting:
+    """Works on one store at a time. `rewritten` counts them."""
+
+    def __init__(self, parts: NodeParts, snapshots: Snapshots, copies: LiveCopies) -> None:
+        self._plain = parts.plain
+        self._clock = parts.clock
+        self._log = parts.log
+        self._flusher = parts.flusher
+        self._folder = parts.folder
+        self._stores = parts.stores
+        self._space = parts.space
+        self._executor = parts.executor
+        self._replicas = parts.replicas
+        self._snapshots = snapshots
+        self._copies = copies
+        self._not_before: dict[int, float] = {}  # by partition
+        self._fresh_after = -1  # the findings of plain data when the log last began afresh
+        self.rewritten = 0
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        while self._plain.is_watched:
+            await asyncio.sleep(CHECK_SECONDS)
+            for hosted in [each for each in self._replicas if _has_plain_store(each)]:
+                self._plain.found()
+                if _may_rewrite(hosted) and self._not_before.get(hosted.partition_id, 0.0) <= self._clock.boottime():
+                    await self._attempt(hosted)
+            if not self._plain.is_gone:
+                await self._remove_leftovers()
+
+    async def _attempt(self, hosted: HostedReplica) -> None:
+        try:
+            await self._rewrite(hosted)
+        except SourceReplaced:
+            return
+        except SourceDamaged as error:
+            hosted.events.damaged(hosted, str(error), hidden=True)
+        except (OSError, StoreError) as error:
+            _log.warning("the store of partition %d cannot be encrypted now: %s", hosted.partition_id, error)
+            self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
+
+    async def _rewrite(self, hosted: HostedReplica) -> None:
+        if not self._space.request(hosted.store.space().live, keep_reserve=True):
+            raise StoreFull("the disk has no space for a copy")
+        destination, split = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS), hosted.partition.split
+        async with self._copies.open(hosted, [destination], layout.VERSIONS, encrypts=True) as copy:
+            while not copy.rows.complete:
+                await copy.advance()
+            async with self._snapshots.copier.bulk:
+                copy.check()
+                if hosted.partition.split != split:
+                    return
+                copy.rows.verify()
+                copy.detach()
+                restoration, store = copy.staged[0]
+                released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
+                store.write(WriteBatch(hosted.store.applied(), rows=released))
+                restoration.swap(hosted.store)  # the same rows, so the replica's machine stays
+        self.rewritten += 1
+        self._snapshots.keeper.want(hosted)
+
+    async def _remove_leftovers(self) -> None:
+        plain, log = self._plain, self._log
+        if not self._replicas_are_encrypted() or self._space.short:
+            return
+        if self._fresh_after != plain.findings:
+            self._fresh_after = plain.findings
+            await self._flusher.flushed()
+            log.begin_afresh()
+            await self._flusher.flushed()
+        if not log.is_fresh:
+            for hosted in self._replicas:
+                covered = log.snapshot_position(hosted.partition_id)
+                segment = log.segment_needed(hosted.partition_id, covered + 1)
+                if segment is not None and segment < log.fresh_segment and hosted.store.applied().position > covered:
+                    self._snapshots.keeper.want(hosted)
+            return
+        await self._executor.run(partial(self._stores.empty_trash, 1 << 62))
+        if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
+            try:
+                plain.record_gone()
+            except OSError as error:
+                if not is_out_of_space(error):
+                    raise
+                return
+            _log.info("no unencrypted copy of any item is left on this node")
+
+    def _replicas_are_encrypted(self) -> bool:
+        """Whether no store, staged store or snapshot is plain. Asks for the snapshots that replace plain ones."""
+        done = not (self._replicas.changing or self._copies.has_plain)
+        for hosted in self._replicas:
+            is_unknown = hosted.locked and not hosted.store.encrypted  # its deferred entries may be plain
+            if is_unknown or _has_plain_store(hosted) or hosted.replica.wanted_snapshot is not None:
+                done = False
+            elif not all(
+                each.manifest.encrypted for each in self._folder.all(hosted.partition_id, hosted.replica.replica)
+            ):
+                done = False
+                self._snapshots.keeper.want(hosted)
+        return done
+
+
+def _has_plain_store(hosted: HostedReplica) -> bool:
+    return not hosted.store.encrypted and hosted.partition.applied_schema is not None
+
+
+def _may_rewrite(hosted: HostedReplica) -> bool:
+    """Only when all later entries are encrypted. A split goes first, since it writes new files anyway."""
+    machine = hosted.partition
+    if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
+        return False
+    return is_intact(hosted) and not machine.observers and (machine.split is None or machine.lineage.released_at > 0)

@@ -1,0 +1,159 @@
+"""Locks replicas when the key service refuses their keys, and unlocks them when the keys arrive.
+
+A locked replica logs, votes, leads and takes snapshots, but serves nothing (`state.locked`). It is not damaged.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import Final
+
+from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.state.locked import LockedMachine
+from trizone.storagenode.storage.errors import StoreBroken, StoreFull, StoreLocked
+
+CHECK_SECONDS: Final = 0.25
+"""The pause between looks while a replica is locked, and how long a leader waits for keys before it hands over."""
+STEP_SECONDS: Final = 0.005
+"""The pause while a leader that has its keys again waits for its last entries to commit."""
+CALM_SECONDS: Final = 5.0
+ASK_SECONDS: Final = 1.0
+"""How often a locked leader asks whether its followers have the keys."""
+
+_log = logging.getLogger(__name__)
+
+
+class Locking:
+    """Follows the key ring for all replicas of a node."""
+
+    def __init__(self, parts: NodeParts, installer: Installer) -> None:
+        self._keys = parts.keys
+        self._clock = parts.clock
+        self._tasks = parts.tasks
+        self._space = parts.space
+        self._replicas = parts.replicas
+        self._peers = parts.peers
+        self._hand_overs = parts.hand_overs
+        self._installer = installer
+        self._deferred_bytes_max = parts.settings.log_bytes_max
+        self._woken = asyncio.Event()
+        self._ask_at: dict[HostedReplica, float] = {}  # of locked leaders
+        self._fetching: set[HostedReplica] = set()
+        self._refused: set[str] = set()  # ids of keys
+
+    def wake(self) -> None:
+        """A replica was locked, or the ring has news."""
+        self._woken.set()
+
+    async def run(self) -> None:
+        """Follow the ring until cancelled, and then close it."""
+        if (ring := self._keys.ring) is None:
+            while True:  # a locked leader still makes way for one that has a key service
+                await self._pause(self._look() if any(hosted.locked for hosted in self._replicas) else None)
+        ring.watchers.append(self.wake)
+        try:
+            while True:
+                self._follow_ring()
+                await self._pause(self._look())
+        finally:
+            await ring.close()
+
+    async def _pause(self, seconds: float | None) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._woken.wait()
+        self._woken.clear()
+        await asyncio.sleep(0)
+
+    def _follow_ring(self) -> None:
+        ring, used = self._keys.ring, {}
+        assert ring is not None
+        for hosted in self._replicas:
+            if (record := hosted.store.keys.record) is not None:
+                used[record.keys.id] = record.keys
+                hosted.store.keys.refresh()
+                hosted.lock_if_keyless()
+        ring.retain(used)
+        refused = {id_: message for id_, keys in used.items() if (message := ring.refusal(keys))}
+        for id_, message in refused.items():
+            ring.forget(used[id_])
+            if id_ not in self._refused:
+                _log.warning("a table is locked until the key service accepts its key again: %s", message)
+        self._refused = set(refused)
+
+    def _look(self) -> float:
+        """Take a step for each locked replica. Returns the seconds until the next look."""
+        locked = [hosted for hosted in self._replicas if hosted.locked]
+        self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
+        pause, until = CALM_SECONDS, self._clock.boottime() + STEP_SECONDS
+        for hosted in locked:
+            record = hosted.store.keys.record
+            if not (hosted.store.keys.missing or hosted.damage.hidden):
+                pause = min(pause, self._unlock(hosted) if self._clock.boottime() <= until else 0.0)
+            if hosted.locked and not (record is not None and self._keys.refusal(record.keys)):
+                pause = min(pause, CHECK_SECONDS)
+                self._make_way(hosted)
+            self._bound_deferred(hosted)
+        return pause
+
+    def _unlock(self, hosted: HostedReplica) -> float:
+        machine, replica = hosted.partition, hosted.replica
+        assert isinstance(machine, LockedMachine)
+        try:
+            hosted.applying.flush()
+            if not machine.replay_some():
+                return 0.0
+            if replica.role == "leader" and machine.applied.position < replica.last_position:
+                return STEP_SECONDS  # a new machine would decide writes without knowing those in flight
+            hosted.unlock()
+        except StoreLocked:  # a deferred entry has named newer keys
+            return CHECK_SECONDS
+        except StoreFull as error:
+            self._space.write_failed(error)
+            return CHECK_SECONDS
+        except StoreBroken as error:
+            hosted.events.damaged(hosted, f"its deferred entries cannot be applied ({error})", hidden=True)
+            return CHECK_SECONDS
+        return CALM_SECONDS
+
+    def _make_way(self, hosted: HostedReplica) -> None:
+        """Hand over to a replica that is not locked. Locked ones answer appends as those without a state do."""
+        replica, now = hosted.replica, self._clock.boottime()
+        if replica.role != "leader" or replica.handing_over:
+            self._ask_at.pop(hosted, None)
+            return
+        if now < self._ask_at.setdefault(hosted, now + CHECK_SECONDS):
+            return
+        self._ask_at[hosted] = now + ASK_SECONDS
+        heirs = [heir for heir in replica.elections.heirs if heir != replica.replica]
+        unable = frozenset(
+            heir
+            for heir in heirs
+            if self._peers.lacks_state(hosted, heir)
+            or replica.match_of(heir) != replica.last_position
+            or now - self._peers.last_heard(hosted.node_of(heir)) > ASK_SECONDS
+        )
+        if not self._hand_overs.to_any(hosted, unable):
+            for heir in heirs:
+                hosted.perform(replica.sending.not_followed(heir))
+
+    def _bound_deferred(self, hosted: HostedReplica) -> None:
+        """A follower whose leader goes on writing takes the leader's state when that is smaller than its own."""
+        machine, replica = hosted.partition, hosted.replica
+        if not isinstance(machine, LockedMachine) or replica.leader in (0, replica.replica):
+            return
+        is_large = machine.deferred_bytes > max(self._deferred_bytes_max, machine.applied.size)
+        if is_large and hosted not in self._fetching and replica.wanted_snapshot is None and not hosted.damage.reason:
+            self._fetching.add(hosted)
+            replica.snapshots.want_state(machine.applied.position + 1)  # a snapshot of its own may exist up to there
+            machine.deferred_bytes = 0
+            self._tasks.essential(self._fetch(hosted, replica.leader))
+
+    async def _fetch(self, hosted: HostedReplica, source: int) -> None:
+        await self._installer.mend(hosted, source)
+        hosted.replica.snapshots.want_no_state()
+        self._fetching.remove(hosted)

@@ -1,0 +1,146 @@
+"""Encrypted stores: what callers see, what the files show, and what happens without keys."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.encryption.envelope import TableCipher
+from trizone.dynamo import codec
+from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys, encode_table
+from trizone.replication.messages import NORMAL, Entry
+from trizone.storagenode.state.commands import codec as commands
+from trizone.storagenode.state.commands.encrypted import encrypt_payload
+from trizone.storagenode.state.locked import STEP_ENTRIES, LockedMachine, has_deferred
+from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.store import Applied, WriteBatch
+
+SECRET = b"a secret value"
+KEYS = TableKeys("id", "master", {}, (DataKey(1, b"wrapped"),))
+TABLE = Table(1, "table", 1, {"k": "S"}, KeySchema(("k",)), 0.0, encryption=KEYS)
+CIPHER = TableCipher({1: bytes(32)}, SeededRandom(1))
+
+
+def keys(*, unlocked=True):
+    made = ReplicaKeys(lambda _: CIPHER if unlocked else None)
+    made.learn(TABLE)
+    return made
+
+
+def item(key, position=1):
+    return codec.encode(key, SECRET, (0, 0, len(SECRET), position, position))
+
+
+def batch(*, encrypts):
+    entry = layout.index_key(1, b"a")
+    return WriteBatch(
+        Applied(1),
+        items={b"a": item(b"a"), b"b": item(b"b")},
+        index_entries={entry: item(entry)},
+        changes=[(1, 0, SECRET)],
+        rows={layout.pending_key(b"a"): layout.checked(SECRET), layout.token_key(b"t"): layout.checked(SECRET)},
+        encrypts=encrypts,
+    )
+
+
+def rows(store):
+    with closing(store.rows(layout.meta_key(b""), layout.OPERATION_IDS)) as found:
+        return list(found)
+
+
+@pytest.fixture(params=["lmdb", "memory"])
+def store(request, tmp_path):
+    with closing(LmdbStore(str(tmp_path), 1, 1) if request.param == "lmdb" else MemoryStore()) as opened:
+        opened.keys = keys()
+        yield opened
+
+
+def overwrite(store, key, value):
+    if isinstance(store, MemoryStore):
+        store._put(key, value)
+    else:
+        store._environment.write(lambda writing: writing.put(key, value) if value else writing.delete(key), list)
+
+
+def stored(store, key):
+    return store._rows[key] if isinstance(store, MemoryStore) else store._environment.get(key)
+
+
+@pytest.mark.parametrize("encrypts", [True, False])
+def test_callers_see_plain_rows_and_sums_and_a_copy_shows_none(store, encrypts):
+    plain = MemoryStore()
+    for each, flag in ((store, encrypts), (plain, False)):
+        each.write(batch(encrypts=flag))
+        each.write(WriteBatch(Applied(2), items={b"a": None, b"b": item(b"b", 2), b"c": item(b"c", 2)}))
+    assert (rows(store), store.row_sum(), store.get(b"b")) == (rows(plain), plain.row_sum(), item(b"b", 2))
+    for index in (0, 1):
+        assert list(store.scan(b"", b"", reverse=True, index=index)) == list(plain.scan(b"", b"", index=index))[::-1]
+    with closing(store.copy()) as copy:
+        data = copy.read(1 << 20)
+    assert (SECRET in data, plain.row_sum().to_bytes(16, "little") in data) == (not encrypts, not encrypts)
+
+
+def test_a_row_under_another_key_is_damaged_and_the_error_names_no_key(store):
+    store.write(batch(encrypts=True))
+    overwrite(store, layout.ITEM + b"secret key", stored(store, layout.ITEM + b"a"))
+    with pytest.raises(codec.CorruptItem) as raised:
+        codec.opened(b"secret key", store.get(b"secret key"))
+    assert b"secret key".hex() not in str(raised.value)
+    assert [value == item(key) for key, value in store.scan(b"", b"")] == [True, True, False]
+
+
+def test_a_reopened_store_names_its_keys_and_is_locked_without_them(tmp_path):
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as first:
+        first.keys = keys()
+        first.write(batch(encrypts=True))
+        before = first.row_sum()
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as second:
+        second.keys.learn_stored(second.row(layout.ENCRYPTION_KEY))
+        assert (second.keys.record.keys, second.keys.missing) == (KEYS, True)
+        for call in (lambda: second.get(b"a"), lambda: rows(second), second.row_sum):
+            with pytest.raises(StoreLocked):
+                call()
+        with pytest.raises(StoreLocked):
+            second.write(WriteBatch(Applied(2), items={b"c": item(b"c")}))
+        second.keys = keys()
+        assert (second.row_sum(), second.get(b"a"), second.get(b"c")) == (before, item(b"a"), None)
+
+
+def entries(count):
+    payloads = [commands.encode_schema(encode_table(TABLE))]
+    payloads += [commands.encode_write(at, b"%d" % at, item(b"%d" % at, at), 0, b"") for at in range(2, count + 1)]
+    return [Entry(1, at, encrypt_payload(payload, CIPHER), NORMAL) for at, payload in enumerate(payloads, 1)]
+
+
+@pytest.mark.parametrize("applied_first", [0, 3])
+def test_deferred_entries_add_up_to_the_same_state_although_their_replay_is_interrupted(store, applied_first):
+    log, direct = entries(3 * STEP_ENTRIES), MemoryStore()
+    direct.keys = keys()
+    PartitionMachine(direct).apply(log)
+    PartitionMachine(store).apply(log[:applied_first])
+    store.keys = keys(unlocked=False)
+    LockedMachine(store).apply(log[applied_first:-1])
+    with pytest.raises(StoreLocked):
+        LockedMachine(store).replay_some()
+    store.keys = keys()
+    assert not LockedMachine(store).replay_some()
+    locked = LockedMachine(store)
+    locked.apply(log[-1:])
+    while not locked.replay_some():
+        assert has_deferred(store)
+    assert (rows(store), store.row_sum(), store.applied()) == (rows(direct), direct.row_sum(), direct.applied())
+    assert (store.encrypted, locked.deduplication.applied.find(len(log))) == (True, len(log))
+
+
+@pytest.mark.parametrize("lost", [3, 5])
+def test_a_lost_deferred_entry_is_damage(store, lost):
+    locked = LockedMachine(store)
+    locked.apply(entries(5))
+    overwrite(store, layout.deferred_key(lost), None)
+    with pytest.raises(StoreBroken):
+        locked.replay_some()
