@@ -52,6 +52,8 @@ class RouterCatalog(CatalogClient):
     def check_key(self, table: Table) -> Table:
         """The table, unless it is locked. Raises TableLockedError."""
         if (table.key_refusal or self.disabled_keys) and (refusal := self.key_refusal(table)):
+            if table.key_refusal and self.watching:  # no node is asked, so none would show that the watch has stalled
+                self._refresh_soon()
             raise TableLockedError(refusal)
         return table
 

@@ -123,10 +123,13 @@ class CatalogClient:
         """
         if self._refreshing is not None:
             await asyncio.shield(self._refreshing)  # it may have been answered before this call
+        return await asyncio.shield(self._refresh_soon())
+
+    def _refresh_soon(self) -> asyncio.Task[bool]:
         if self._refreshing is None:
             self._refreshing = asyncio.create_task(self._ask())
             self._refreshing.add_done_callback(self._refreshed)
-        return await asyncio.shield(self._refreshing)
+        return self._refreshing
 
     async def _catch_up(self, epoch: int, version: int) -> None:
         if not (self.watching and await self.wait_for(epoch, version, REFRESH_TIMEOUT)):
