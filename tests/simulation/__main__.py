@@ -9,7 +9,9 @@ from dataclasses import replace
 from multiprocessing import Pool
 from pathlib import Path
 
+from tests.simulation.harness.seeds import for_seed
 from tests.simulation.scenarios.backups import BackupsPlan, run_backups
+from tests.simulation.scenarios.encryption import draw_encryption, run_encryption
 from tests.simulation.scenarios.overload import draw_overload, run_overload
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scenario import Outcome, Tally
@@ -26,6 +28,7 @@ SCENARIOS = {
     "overload": (draw_overload, run_overload),
     "triggers": (draw_triggers, run_triggers),
     "backups": (lambda _: BackupsPlan(), run_backups),
+    "encryption": (draw_encryption, run_encryption),
 }
 """For each, the plan of a seed and the function that runs it."""
 
@@ -37,7 +40,7 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, a strong table, many splits, overload, triggers or backups",
+        help="one cluster, several, a strong table, many splits, overload, triggers, backups or faults of keys",
     )
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=20, help="how many seeds")
@@ -72,7 +75,7 @@ class _Runner:
 
     def __call__(self, seed: int, *, keep_trace: bool = False) -> Outcome:
         plan_of, run = SCENARIOS[self._scenario]
-        outcome = run(seed, replace(plan_of(seed), **self._changes))
+        outcome = run(seed, replace(for_seed(plan_of(seed), seed), **self._changes))
         if not keep_trace:
             outcome.trace.forget()
         return outcome

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.seeds import STORM_FAILED, fresh_seeds
+from tests.simulation.harness.seeds import STORM_FAILED, for_seed, fresh_seeds
 from tests.simulation.scenarios.storm import Plan, run_storm
 
 FRESH = 6
@@ -17,7 +17,7 @@ SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 
 @pytest.mark.parametrize("seed", [*EARLIER, *STORM_FAILED[-RECENT:], *fresh_seeds(FRESH)])
 def test_nothing_promised_is_broken(seed: int) -> None:
-    outcome = run_storm(seed)
+    outcome = run_storm(seed, for_seed(Plan(), seed))
     assert not outcome.violations, outcome.report()
     assert outcome.tally.faults.total() >= 20
     assert outcome.tally.answered >= 50
@@ -25,7 +25,7 @@ def test_nothing_promised_is_broken(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", [101, 102])
 def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
-    first, second = run_storm(seed, SHORT), run_storm(seed, SHORT)
+    first, second = (run_storm(seed, for_seed(SHORT, seed)) for _ in range(2))
     assert len(first.trace) > 1000
     assert first.trace.text() == second.trace.text()
 

@@ -87,6 +87,7 @@ def _is_settled(partition: Partition, members: list[HostedReplica]) -> bool:
     return (
         not partition.leaving
         and partition.split is None
+        and not any(hosted.locked for hosted in members)
         and all((hosted.partition.split is None) == (partition.state is PartitionState.ACTIVE) for hosted in members)
         and sorted(hosted.replica.replica for hosted in members)
         == sorted(place.replica for place in partition.replicas)
@@ -122,7 +123,8 @@ def describe(cluster: SimulatedCluster) -> str:
         for hosted in member.node.hosted_all()
     }
     lines += [
-        f"partition {partition} on {names[hosted]}: {hosted.replica.role}{' serving' if hosted.serving else ''}, epoch "
+        f"partition {partition} on {names[hosted]}: {hosted.replica.role}{' serving' if hosted.serving else ''}"
+        f"{' locked' if hosted.locked else ''}, epoch "
         f"{hosted.replica.epoch}, log to {hosted.replica.last_position}, durable to {hosted.replica.durable}, "
         f"committed to {hosted.replica.commit}, applied to {hosted.partition.applied.position}"
         for partition, members in replicas_of(cluster).items()
@@ -255,7 +257,8 @@ def _kept_entries(cluster: SimulatedCluster, hosted: HostedReplica) -> tuple[Ent
                 if member.log_is_damaged:
                     return ()
                 raise
-            return tuple(entry for entry in entries if entry.position <= hosted.partition.applied.position)
+            applied = hosted.partition.applied.position
+            return tuple(cluster.agreed.plain(entry) for entry in entries if entry.position <= applied)
     raise LookupError(f"no node holds {hosted}")
 
 

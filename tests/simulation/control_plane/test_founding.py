@@ -113,7 +113,7 @@ def test_below_the_feature_level_the_founders_elect():
 
 def test_a_table_gets_files_only_if_it_lasts():
     def files(world):
-        return [name for node in world.cluster.nodes for name in node._folder.rglob("data.mdb")]
+        return [name for node in world.cluster.nodes for name in node.folder.rglob("data.mdb")]
 
     async def story(world):
         await create(world)

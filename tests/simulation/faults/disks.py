@@ -124,7 +124,7 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
     node = unlucky_node(storm)
     if node is None:
         return
-    stores = [hosted.store for hosted in node.hosted_all() if isinstance(hosted.store, LmdbStore)]
+    stores = [hosted.store for hosted in node.hosted_all() if isinstance(hosted.store, LmdbStore) and not hosted.locked]
     if not stores:
         return
     store, end = storm.random.choice(stores), layout.prefix_end(layout.ITEM)

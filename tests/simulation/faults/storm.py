@@ -9,7 +9,7 @@ from functools import partial
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.faults import disks, members, partitions, readers
+from tests.simulation.faults import disks, keys, members, partitions, readers
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluster
 from trizone.cluster.wire import admin_pb2
@@ -124,7 +124,7 @@ class Storm:
             "hand over": self._hand_over,
             "lost clients": self._lost_clients,
         }
-        for kinds in (disks.KINDS, members.KINDS, partitions.KINDS, readers.KINDS):
+        for kinds in (disks.KINDS, keys.KINDS, members.KINDS, partitions.KINDS, readers.KINDS):
             self._kinds |= {name: partial(fault, self) for name, fault in kinds.items()}
 
     def add_client(self, client: SimulatedClient) -> None:
@@ -162,6 +162,7 @@ class Storm:
             await asyncio.sleep(0)
         self.cluster.trace.note("healed")
         self.cluster.network.mend()
+        self.cluster.keys.mend()
         for client in self._clients:
             client.loss = 0.0
         for member in self.cluster.members:

@@ -7,12 +7,18 @@ everything that a partition's rows have to add up to.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from unittest.mock import patch
 
+from tests.simulation.harness.keys import cipher_of
+from trizone.cluster.encryption.envelope import TableCipher
+from trizone.dynamo.table import decode_table
 from trizone.replication.messages import MEMBERSHIP, NORMAL, Entry
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.state.commands.codec import SCHEMA
+from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload, may_show_items
 from trizone.storagenode.state.lineage import SEAL, SealCommand, decode_seal
+from trizone.storagenode.storage.errors import StoreError
 
 
 class AgreedLog:
@@ -26,6 +32,9 @@ class AgreedLog:
         """Called with the first replica that knows its partition's seal to be committed."""
         self._parents: dict[int, int] = {}
         self._entries: dict[int, dict[int, Entry]] = {}
+        self._keys: dict[int, tuple[int, TableCipher]] = {}  # the last data key that each partition's log has named
+        self._plain: dict[bytes, bytes] = {}  # by encrypted payload
+        self._nonces: set[bytes] = set()
 
     @contextmanager
     def watch(self) -> Iterator[None]:
@@ -40,13 +49,40 @@ class AgreedLog:
             if entry.kind == NORMAL and entry.payload[1] == SEAL and hosted.partition_id not in self.seals:
                 seal = self.seals[hosted.partition_id] = decode_seal(entry.payload)
                 self._parents |= dict.fromkeys((seal.split.left, seal.split.right), hosted.partition_id)
+                if hosted.partition_id in self._keys:
+                    self._keys |= dict.fromkeys(seal.split.children, self._keys[hosted.partition_id])
                 self.on_seal(hosted)
+            if entry.kind == NORMAL and entry.position not in known and (wrong := self._decrypt(hosted, entry)):
+                self.wrong.append(f"partition {hosted.partition_id}: entry {entry.position} {wrong}")
             agreed = known.setdefault(entry.position, entry)
             if agreed is not entry and agreed != entry and len(self.wrong) < 10:
                 self.wrong.append(
                     f"partition {hosted.partition_id}: replica {hosted.replica.replica} applies {entry}, and {agreed} "
                     "was applied before"
                 )
+
+    def _decrypt(self, hosted: HostedReplica, entry: Entry) -> str:
+        """Follow the keys by the log alone. Returns what is wrong with the entry's encryption."""
+        payload = entry.payload
+        if payload[1] == SCHEMA and (keys := decode_table(payload[2:]).encryption) is not None:
+            self._keys[hosted.partition_id] = keys.data_keys[-1].number, cipher_of(keys)
+        number, cipher = self._keys.get(hosted.partition_id, (0, None))
+        if payload[0] != ENCRYPTED:
+            return "is not encrypted" if number and may_show_items(entry) else ""
+        with suppress(StoreError):  # so that the other checks go on after a wrong key
+            self._plain[payload] = decrypt_payload(payload, hosted.store.keys)
+        if cipher is None or int.from_bytes(payload[3:6], "little") != number:
+            return "is not under the last key that its log has named"
+        self._plain[payload] = cipher.open(payload[2:], payload[:2])
+        if payload[2:26] in self._nonces:
+            return "repeats a nonce"
+        self._nonces.add(payload[2:26])
+        return ""
+
+    def plain(self, entry: Entry) -> Entry:
+        """An agreed entry as it was before its encryption."""
+        found = self._plain.get(entry.payload) if self._plain else None
+        return entry if found is None else Entry(entry.epoch, entry.position, found, entry.kind)
 
     @property
     def membership_changes(self) -> int:
@@ -59,7 +95,7 @@ class AgreedLog:
         parent = self._parents.get(partition)
         inherited = () if parent is None else self.of(parent, self.seals[parent].position)
         try:
-            return inherited + tuple([known[at] for at in range(len(inherited) + 1, position + 1)])
+            return inherited + tuple([self.plain(known[at]) for at in range(len(inherited) + 1, position + 1)])
         except KeyError as error:
             raise LookupError(f"nobody applied position {error} of partition {partition}") from None
 

@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.keys import REFUSED
 from tests.simulation.workloads.client import Reply
 from trizone.router.http.messages import HttpRequest, HttpResponse
 
@@ -33,6 +34,8 @@ class SimulatedClient:
     def __init__(self, cluster: SimulatedCluster, name: str) -> None:
         self.name = name
         self.loss = 0.0
+        self.waits_for_keys = True
+        """Whether it retries when a key is disabled."""
         self._quiet_until = 0.0
         self._cluster = cluster
         self._random = cluster.random(name)
@@ -61,7 +64,7 @@ class SimulatedClient:
             else:
                 note(f"{invocation} {answer.status} {answer.body.decode()}")
                 reply = _reply(answer, doubtful=doubtful, last_sent=last_sent)
-                if reply.error not in _RETRYABLE:
+                if reply.error not in _RETRYABLE and not (self.waits_for_keys and REFUSED.encode() in answer.body):
                     return reply
                 self._cluster.server_errors.append(f"{invocation} {operation} failed: {reply.body}")
                 doubtful = True

@@ -18,6 +18,7 @@ from random import Random
 from typing import Any
 
 from tests.simulation.harness.agreed_log import AgreedLog
+from tests.simulation.harness.keys import SimulatedKeys
 from tests.simulation.harness.network import SimulatedNetwork, SimulatedTransport
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.stores import WatchedStores, spoil
@@ -138,8 +139,8 @@ class NodeMember(Member):
         self.disk = SimulatedDisk()
         self.node: StorageNode | None = None
         self.executors: list[SimulatedExecutor] = []
-        self._folder = folder
-        self._memory_stores = MemoryStores()
+        self.folder = folder
+        self.memory_stores = MemoryStores()
         self._synced: dict[str, int] = {}
         self._cut_loses_power = False
         self.closed_cleanly = False
@@ -171,6 +172,7 @@ class NodeMember(Member):
             random=self.seeded(),
             log_executor=self.executors[0],
             executor=self.executors[1],
+            ring=self._cluster.keys.ring(self.name, self.clock),
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
@@ -198,12 +200,12 @@ class NodeMember(Member):
         return self.disk_fails and isinstance(error, OSError | LogError | StoreError)
 
     def _stores(self) -> Stores:
-        if self._folder is None:
-            return self._memory_stores
+        if self.folder is None:
+            return self.memory_stores
         return self._watched_stores()
 
     def _watched_stores(self) -> WatchedStores:
-        stores = WatchedStores(LocalDisk(), f"{self._folder}/partitions", f"{self._folder}/trash", self.clock.wall)
+        stores = WatchedStores(LocalDisk(), f"{self.folder}/partitions", f"{self.folder}/trash", self.clock.wall)
         stores.synced = self._synced
         return stores
 
@@ -277,6 +279,8 @@ class NodeMember(Member):
             self._cluster.totals["elections"] += node.elections_won
             self._cluster.totals["snapshots"] += node.snapshots.copier.taken
             self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed
+        if node is not None and hasattr(node, "encrypting") and node.encrypting.rewritten:
+            self._cluster.totals["stores encrypted"] += node.encrypting.rewritten
         closed, self.closed_cleanly = self.closed_cleanly, False
         if node is not None and hasattr(node, "log") and not closed:
             if hasattr(node, "replicas"):
@@ -298,15 +302,15 @@ class NodeMember(Member):
     def lose_power(self) -> None:
         """The machine, on which nothing runs any more, loses what was not synced."""
         self.disk.crash(self._random)
-        if self._folder is not None:
-            spoil(self._watched_stores(), self._folder / "partitions", self._random)
+        if self.folder is not None:
+            spoil(self._watched_stores(), self.folder / "partitions", self._random)
         elif self._random.random() < 0.5:  # else it is left as it is: nobody may trust it
             self._forget_stores()
 
     def _forget_stores(self) -> None:
-        self._memory_stores = MemoryStores()
-        if self._folder is not None:
-            shutil.rmtree(self._folder, ignore_errors=True)
+        self.memory_stores = MemoryStores()
+        if self.folder is not None:
+            shutil.rmtree(self.folder, ignore_errors=True)
 
 
 class AutoAdminMember(Member):
@@ -328,8 +332,9 @@ class AutoAdminMember(Member):
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         executor = SimulatedExecutor(Random(self._random.getrandbits(62)))
+        ring = self._cluster.keys.ring(self.name, self.clock)
         self.service = AutoAdmin(
-            self._settings, self._state, transport, executor, self.clock, self.seeded(), self._cluster.storage
+            self._settings, self._state, transport, executor, self.clock, self.seeded(), self._cluster.storage, ring
         )
         process.start(self.service.start())
 
@@ -421,6 +426,7 @@ class SimulatedCluster:
         auto_admins = auto_admins or self.shape.auto_admins
         self.trace = Trace() if network is None or network.trace is None else network.trace
         self.agreed = AgreedLog()
+        self.keys = SimulatedKeys(self.random("keys"))
         self.totals: Counter[str] = Counter()
         """What the nodes did in all their lives: elections won, snapshots taken and installed."""
         self.closed = False

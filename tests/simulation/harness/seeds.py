@@ -5,8 +5,11 @@ from __future__ import annotations
 import os
 import subprocess
 import time
+from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
+
+Plan = TypeVar("Plan")
 
 STORM_FAILED: Final = (
     *(102, 1013, 2055, 3065, 3069, 3089, 3108, 4012, 4032, 4042, 10063, 10090, 10098, 10139, 10168, 10184),
@@ -30,9 +33,20 @@ SPLITS_FAILED: Final = ()
 TRIGGERS_FAILED: Final = ()
 """The same for `--scenario triggers`."""
 
+ENCRYPTION_FAILED: Final = ()
+"""The same for `--scenario encryption`."""
+
+_FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
+"""These failed before there was encryption, and keep their runs."""
+
 _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
 _ROOT: Final = Path(__file__).resolve().parents[3]
+
+
+def for_seed(plan: Plan, seed: int) -> Plan:
+    """The plan, with encryption for half of the seeds: the odd ones."""
+    return replace(plan, encrypted=True) if seed % 2 and seed not in _FAILED_PLAIN else plan
 
 
 def fresh_seeds(count: int) -> range:

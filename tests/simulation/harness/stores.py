@@ -65,6 +65,7 @@ def spoil(stores: WatchedStores, folder: Path, random: Random) -> None:
 
 def _spoil(store: LmdbStore, random: Random) -> None:
     """Some rows are gone, and nothing says so."""
+    store.encrypted = False  # it has no cipher, and only the rows' keys are needed
     with closing(store.rows(layout.ITEM, layout.prefix_end(layout.ITEM))) as rows:
         keys = [key for key, _ in islice(rows, SPOILT_ROWS_MAX)]
     with store._on_disk()._lmdb.begin(write=True) as writing:

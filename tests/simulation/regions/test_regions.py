@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.seeds import REGIONS_FAILED, fresh_seeds
+from tests.simulation.harness.seeds import REGIONS_FAILED, for_seed, fresh_seeds
 from tests.simulation.mutants.regions import REGION_MUTANTS, REGION_PLANS, seeds_until_found
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 
@@ -17,7 +17,7 @@ QUICK = "equal stamps are not told apart"
 
 @pytest.mark.parametrize("seed", fresh_seeds(2))
 def test_regions_end_with_the_last_writers_items(seed: int) -> None:
-    outcome = run_regions(seed, SHORT)
+    outcome = run_regions(seed, for_seed(SHORT, seed))
     assert not outcome.violations, outcome.report()
     assert outcome.tally.faults.total() >= 10
     assert outcome.tally.answered >= 50
@@ -27,7 +27,7 @@ def test_regions_end_with_the_last_writers_items(seed: int) -> None:
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", sorted({*REGIONS_FAILED, *MANY}))
 def test_regions_end_with_the_last_writers_items_over_more_seeds(seed: int) -> None:
-    outcome = run_regions(seed)
+    outcome = run_regions(seed, for_seed(RegionsPlan(), seed))
     assert not outcome.violations, outcome.report()
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.seeds import STRONG_FAILED, fresh_seeds
+from tests.simulation.harness.seeds import STRONG_FAILED, for_seed, fresh_seeds
 from tests.simulation.mutants.strong import STRONG_MUTANTS, seeds_until_found
-from tests.simulation.scenarios.strong import StrongPlan, run_strong
+from tests.simulation.scenarios.strong import StrongPlan, draw_strong, run_strong
 
 SEEDS = range(1, 31)
 QUICK = "use the commit position as base"
@@ -14,7 +14,7 @@ QUICK = "use the commit position as base"
 
 @pytest.mark.parametrize("seed", fresh_seeds(2))
 def test_the_invariants_hold(seed):
-    outcome = run_strong(seed)
+    outcome = run_strong(seed, for_seed(draw_strong(seed), seed))
     assert not outcome.violations, outcome.report()
 
 

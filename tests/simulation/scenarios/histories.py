@@ -60,14 +60,14 @@ def versions(items):
 
 def disks_of(cluster):
     """What a copy of the data directory holds. Of a running cluster, it is a snapshot of the file system."""
-    nodes = [(node.disk, node._memory_stores) for node in cluster.nodes]
+    nodes = [(node.disk, node.memory_stores) for node in cluster.nodes]
     return deepcopy((nodes, [admin._state for admin in cluster.auto_admins]))
 
 
 def put_disks(cluster, disks):
     nodes, states = deepcopy(disks)
     for node, (disk, stores) in zip(cluster.nodes, nodes, strict=True):
-        node.disk, node._memory_stores = disk, stores
+        node.disk, node.memory_stores = disk, stores
         disk.kill()
     for admin, state in zip(cluster.auto_admins, states, strict=True):
         admin._state = state

@@ -99,6 +99,7 @@ class RegionsPlan:
     skew: float = 10.0
     in_memory: bool = True
     auto_admins: int = 1
+    encrypted: bool = False
 
 
 def run_regions(seed: int, plan: RegionsPlan | None = None, mutate: Mutate = nullcontext) -> Outcome:
@@ -154,6 +155,8 @@ class _Regions:
             )
             for name in self._names
         ]
+        for cluster in self.clusters:
+            cluster.keys.configured = plan.encrypted
         self._of = {cluster.place.region: cluster for cluster in self.clusters}
         self._clients = {
             name: [SimulatedClient(cluster, f"{name}.client-{number}") for number in range(plan.clients)]

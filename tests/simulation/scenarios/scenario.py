@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 from unittest.mock import patch
 
+from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
 from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, unequal_replicas
+from tests.simulation.faults.keys import turn_on_encryption
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
 from tests.simulation.harness.client import SimulatedClient
@@ -62,6 +64,9 @@ class StormPlan:
     """Whether the faults excuse responses with a status of 500 or above."""
     work_cost: float = 0.0
     """The factor on the virtual time that work takes (`work_costs.py`)."""
+    encrypted: bool = False
+    plain_seconds: float = 0.0
+    """How long into the storm an encrypted cluster has no key service yet."""
 
 
 class Scenario(ABC):
@@ -71,6 +76,7 @@ class Scenario(ABC):
         self.violations: list[str] = []
         self._plan = plan
         self.cluster = SimulatedCluster(seed, None if plan.in_memory else folder, silence=plan.silence, shape=shape)
+        self.cluster.keys.configured = plan.encrypted and not plan.plain_seconds
         self.clients = [SimulatedClient(self.cluster, f"client-{number}") for number in range(plan.clients)]
         self.storm = Storm(self.cluster, self.clients, weights=plan.weights, pause=plan.pause)
 
@@ -99,6 +105,9 @@ class Scenario(ABC):
                 raise Failed("the new tables are not led everywhere")
             await self._break()
             await self._serves_again()
+            if self._plan.plain_seconds:  # the checks below need a catalog that is at rest
+                await self._no_plain_copy()
+                await self.settled(MOVED_SECONDS)
             await self.look()
             await self._repaired()
             await self.settled(MOVED_SECONDS)  # replicas may have been moved, or another one lead, since the last look
@@ -106,6 +115,8 @@ class Scenario(ABC):
             self.check()
             await self.cluster.until(lambda: not left_over(self.cluster), MOVED_SECONDS, step=0.5)
             self.violations += left_over(self.cluster)
+            if self._plan.encrypted:
+                await self._no_plain_copy()
         except Failed as failed:
             self.violations.append(str(failed))
         await self.cluster.close()
@@ -127,6 +138,8 @@ class Scenario(ABC):
 
         working = [asyncio.ensure_future(work(number, step)) for number, step in enumerate(self.work())]
         self.cluster.start_work(Splitter(self.storm).run())
+        if self._plan.plain_seconds:
+            working.append(asyncio.ensure_future(turn_on_encryption(self.storm, self._plan.plain_seconds)))
         await self.storm.run(self._plan.seconds)
         over.set()
         await self.storm.heal()
@@ -135,6 +148,13 @@ class Scenario(ABC):
             task.result()
         if not self._plan.server_errors:  # other plans may have damaged or closed stores
             self._check_ranges()
+
+    async def _no_plain_copy(self) -> None:
+        """A cluster that was encrypted from its start never had one. Another has none once it says so."""
+        cluster = self.cluster
+        if self._plan.plain_seconds and not await cluster.until(lambda: claims_encryption(cluster), MOVED_SECONDS, 0.2):
+            raise Failed(f"the nodes do not finish encrypting:\n{describe(cluster)}")
+        self.violations += [found for member in cluster.nodes for found in plain_copies(member)][:3]
 
     def _check_ranges(self) -> None:
         for member in self.cluster.nodes:
@@ -147,10 +167,17 @@ class Scenario(ABC):
         cluster = self.cluster
         if not await cluster.until(lambda: all_served(cluster), SERVES_AGAIN_SECONDS):
             raise Failed(f"{SERVES_AGAIN_SECONDS:g} s after healing not all is served:\n{describe(cluster)}")
+        if self.storm.counts["disabled key"] and not await cluster.until(self._keys_are_accepted, SERVES_AGAIN_SECONDS):
+            raise Failed(f"{SERVES_AGAIN_SECONDS:g} s after healing the catalog still refuses a key")
         for name in sorted(self.storm.drained):
             await self.storm.stop_draining(name)
         moving = any(self.storm.counts[kind] for kind in MOVING) or self.cluster.shape.replace_after < REPLACE_SECONDS
         await self.settled(MOVED_SECONDS if moving else SERVES_AGAIN_SECONDS)
+
+    def _keys_are_accepted(self) -> bool:
+        service = self.cluster.auto_admin.service
+        tables = service._control.topology.tables.values() if service is not None and service.serving else None
+        return tables is not None and not any(record.table.key_refusal for record in tables)
 
     async def _repaired(self) -> None:
         """What bits have flipped in is found, and made anew; what is left then is a violation."""

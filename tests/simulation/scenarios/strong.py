@@ -72,6 +72,7 @@ class StrongPlan:
     one_way: float = 0.02
     days_apart: float = 3.0
     in_memory: bool = True
+    encrypted: bool = False
 
 
 def draw_strong(seed: int) -> StrongPlan:
@@ -159,6 +160,7 @@ class _Strong:
             replicators=plan.replicators,
             settings={},
         )
+        cluster.keys.configured = plan.encrypted
         off = random.uniform(-plan.days_apart, plan.days_apart) * DAY
         for member in cluster.members:
             member.clock.skew += off

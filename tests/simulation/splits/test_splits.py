@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.seeds import SPLITS_FAILED, fresh_seeds
+from tests.simulation.harness.seeds import SPLITS_FAILED, for_seed, fresh_seeds
 from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS, seeds_until_found
-from tests.simulation.scenarios.splits import run_splits
+from tests.simulation.scenarios.splits import draw_plan, run_splits
 
 SEEDS = range(1, 31)
 QUICK = ("retry_answered_with_an_error", "marks_left_behind")
@@ -14,7 +14,7 @@ QUICK = ("retry_answered_with_an_error", "marks_left_behind")
 
 @pytest.mark.parametrize("seed", [*SPLITS_FAILED, *fresh_seeds(6)])
 def test_no_guarantee_is_broken(seed):
-    outcome = run_splits(seed)
+    outcome = run_splits(seed, for_seed(draw_plan(seed), seed))
     assert not outcome.violations, outcome.report()
 
 

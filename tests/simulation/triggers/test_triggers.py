@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.seeds import TRIGGERS_FAILED, fresh_seeds
+from tests.simulation.harness.seeds import TRIGGERS_FAILED, for_seed, fresh_seeds
 from tests.simulation.mutants.triggers import MUTANTS, SPLITTING, seeds_until_found
-from tests.simulation.scenarios.triggers import run_triggers
+from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 
 SEEDS = range(1, 31)
 QUICK = ("checkpoint_inside_a_window", "child_before_its_parent")
@@ -14,7 +14,7 @@ QUICK = ("checkpoint_inside_a_window", "child_before_its_parent")
 
 @pytest.mark.parametrize("seed", [*TRIGGERS_FAILED, *fresh_seeds(3)])
 def test_no_promise_is_broken(seed):
-    outcome = run_triggers(seed)
+    outcome = run_triggers(seed, for_seed(draw_triggers(seed), seed))
     assert not outcome.violations, outcome.report()
     assert outcome.tally.events["calls of functions"] >= 10
 

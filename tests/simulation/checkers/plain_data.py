@@ -1,0 +1,32 @@
+"""Searches the disks of nodes for items that are not encrypted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Final
+
+from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
+
+MARKER: Final = b'{"S":"'
+"""Every item has a string attribute, and nothing else on a node has this form."""
+
+
+def plain_copies(member: NodeMember) -> Iterator[str]:
+    """The files and stores of a node that show an item, also in free pages and spare segments."""
+    for path in member.disk.files():
+        with closing(member.disk.open(path)) as file:
+            if MARKER in file.read_at(0, file.size()):
+                yield f"{member.name} shows an item in {path}"
+    for real in sorted(member.folder.rglob("*")) if member.folder is not None else ():
+        if real.is_file() and MARKER in real.read_bytes():
+            yield f"{member.name} shows an item in {real.parent.name}/{real.name}"
+    for ids, store in member.memory_stores._stores.items():
+        if any(MARKER in value for value in store._rows.values()):
+            yield f"{member.name} shows an item in the store {ids}"
+
+
+def claims_encryption(cluster: SimulatedCluster) -> bool:
+    """Whether auto-admin knows of no node that may have a plain copy."""
+    service = cluster.auto_admin.service
+    return service is not None and service.serving and not service._control.view.unencrypted(service._control.topology)
