@@ -100,6 +100,8 @@ def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> 
     witnesses, regions = regions_in(body, WITNESSES, "Create"), context.catalog.regions
     if unknown := [each for each in regions_in(body, "ReplicaUpdates", "Create") + witnesses if each not in regions]:
         raise validation(f"Unsupported Region(s) specified for {SUCH_TABLES}: [{', '.join(unknown)}].")
+    if table.region and not replicas.is_replica(table, table.region):
+        raise validation(f"A table that was cut off from its other regions cannot become one of the {SUCH_TABLES}.")
     if table.local_indexes:
         raise validation(NO_LOCAL_INDEXES)
     if table.ttl_attribute:
@@ -133,6 +135,8 @@ def _dissolved(table: Table, journal: Journal, removed: list[str], witnesses: li
     if set(removed) != wanted:
         raise validation(ONLY_ONE)
     if journal.state in ("STARTING", "ACTIVE"):
+        if table.key_refusal:  # it could not apply the journal up to its end, and the other regions would stop
+            raise validation(table.key_refusal.message)
         return in_state(table, "ENDING")
     if journal.state == "CREATING" and journal.regions[0] == table.region:
         return without_journal(table, "DELETING", int(now * 1000))

@@ -145,10 +145,10 @@ class InternalRows:
                 break
         return found
 
-    async def page(self, first: str, last: str) -> list[Item]:
-        """About `PAGE_BYTES` of the rows from the name `first` to `last`, which must be in one partition."""
+    async def page(self, first: str, last: str, max_bytes: int) -> list[Item]:
+        """About `max_bytes` of the rows from the name `first` to `last`, which must be in one partition."""
         start = self._key(first)
-        query = storage_pb2.Query(start=start, end=next_key(self._key(last)), max_bytes=PAGE_BYTES, consistent=True)
+        query = storage_pb2.Query(start=start, end=next_key(self._key(last)), max_bytes=max_bytes, consistent=True)
         items: list[Item] = orjson.loads(b"[%b]" % (await self._call(query, start)).query.items)
         return items
 

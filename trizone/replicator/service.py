@@ -109,6 +109,7 @@ class Replicator:
         """Listen and begin. Raises OSError when the port is taken."""
         self._server = await self._transport.serve(self.settings.listen, self._handlers())
         self._tasks.repeating("region_membership", self._membership_round, lambda: self.settings.exchange_interval)
+        self._tasks.repeating("region_journals", self.journals.wake, lambda: self.settings.exchange_interval)
         self._tasks.repeating("region_horizon", self.horizon.round, lambda: self.horizon.pause)
         self._tasks.repeating("region_scrub", self._scrub, self._scrub_pause)
 
@@ -126,7 +127,6 @@ class Replicator:
     async def _membership_round(self) -> None:
         await self.membership.round()
         self.update_links()
-        self.journals.wake()
 
     def update_links(self) -> None:
         """Start and stop links to match the catalog."""

@@ -14,7 +14,7 @@ from trizone.router.context import RequestContext
 from trizone.router.plan import Plan, Work
 from trizone.router.tables.replicas import leaving, others
 from trizone.router.tables.strong import check_deletable
-from trizone.router.tables.table_changes import change_table
+from trizone.router.tables.table_changes import ATTEMPTS_MAX, change_table
 from trizone.router.tables.table_description import describe_deleted
 from trizone.router.tables.table_lookup import check_idle, find_table
 
@@ -58,13 +58,15 @@ def _leaving(table: Table, now: float) -> Table:
 
 
 async def _drop(table: Table, context: RequestContext) -> Table:
-    """With a fixed id, auto-admin must not delete another table that has taken the name meanwhile."""
-    if not context.fixed_id:
+    """Auto-admin must not delete a table that has become strong meanwhile, nor with a fixed id one of the same name."""
+    if not context.fixed_id and not context.catalog.regions:
         return await context.catalog.changes.delete_table(table.name)
-    table = await find_table(table.name, context)
-    version = context.catalog.topology.tables[table.id].version
-    try:
-        return await context.catalog.changes.delete_table(table.name, version)
-    except Conflict:
-        await context.catalog.refresh()
-        raise resource_in_use(f"The table changed while it was being deleted: {table.name}") from None
+    for _ in range(1 if context.fixed_id else ATTEMPTS_MAX):
+        check_deletable(table := await find_table(table.name, context, restoring=not context.fixed_id))
+        try:
+            return await context.catalog.changes.delete_table(
+                table.name, context.catalog.topology.tables[table.id].version
+            )
+        except Conflict:
+            await context.catalog.refresh()
+    raise resource_in_use(f"The table changed while it was being deleted: {table.name}")

@@ -14,10 +14,11 @@ from tests.support.simulated.process import current_process
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
+from trizone.replicator.strong import store
 from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
-from trizone.replicator.strong.store import JournalStore, create_copy
+from trizone.replicator.strong.store import JournalStore
 
 WEIGHTS: Final = {
     "region cut off": 3.0,
@@ -154,10 +155,10 @@ def owned_journals(cluster: RegionCluster) -> list[OwnedJournal]:
 async def _replace_copies(context: Any) -> None:
     for journal in context.catalog.journals():
         with suppress(ApiError):
-            while store := await JournalStore.claim(context, journal):
+            while copy := await JournalStore.claim(context, journal):
                 with suppress(ApiError):
-                    await store.delete()
-            await create_copy(context, journal)
+                    await copy.delete()
+            await store.create_copy(context, journal)
 
 
 async def _quietly(work: Any, argument: Any) -> ApiError | None:

@@ -33,7 +33,7 @@ class Edit:
     name: str
     old: str
     new: str
-    plan: StrongPlan
+    plan: StrongPlan = _BASE
 
     def applied(self) -> AbstractContextManager[object]:
         function = getattr(self.owner, self.name)
@@ -51,6 +51,9 @@ def _under(*faults: str, **members: Any) -> StrongPlan:
 
 _ROUND_TRIP: Final = "results = await context.executor.call_all([_evaluation(table, group) for group in groups])"
 
+ANY_GENERATION: Final = Edit(JournalVoter, "receive", "message.generation != self._generation", "False")
+"""It needs two owners to campaign at once, each heard by another region, so a story finds it."""
+
 STRONG_MUTANTS: Final = {
     "acknowledge before the flush": Edit(
         JournalLog, "after_flush", "self._writing or self._wanted.is_set()", "False", _under("slow flush")
@@ -58,10 +61,6 @@ STRONG_MUTANTS: Final = {
     "flush without the generation": Edit(
         store, "_is", '"version = :version"', '"version <> :version OR attribute_exists(head)"',
         _under("two owners", "leader cut off", "slow flush"),
-    ),
-    "accept replies for any generation": Edit(
-        JournalVoter, "receive", "message.generation != self._generation", "False",
-        _under("two owners", "slow flush", "leader cut off", seconds=30.0, lasts=(4.0, 12.0), clients=1),
     ),
     "skip the epoch rule": Edit(
         JournalAdmission, "__init__", "= opened", "= 0", _under("leader cut off", "kill replicator", "slow apply")

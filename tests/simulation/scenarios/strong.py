@@ -113,7 +113,7 @@ class _Strong:
         self._seed, self._plan, self._random = seed, plan, Random(f"{seed}/story")
         self._violations: list[str] = []
         self._events: Counter[str] = Counter()
-        self._ended = 0.0
+        self._ended, self._stayed_strong = 0.0, False
         self.journal = checks.AgreedJournal()
         self._network = RegionsNetwork(Random(f"{seed}/network"), Trace())
         self._network.between_regions = plan.one_way
@@ -196,7 +196,8 @@ class _Strong:
             await asyncio.gather(*map(started, self._of.values()))
             await self._storm()
             await self._until("the table has no settled mode", self._is_settled)
-            if self._is_strong() and not self.between.lost:
+            self._stayed_strong = self._states() != [None]
+            if self._stayed_strong and not self.between.lost:
                 await self._lose_a_region()
             await self._compare()
             await self._dissolve_for_good()
@@ -274,15 +275,17 @@ class _Strong:
             raise Failed(f"without {lost}, the other regions served only after {pause:.1f} s")
         for storm in self._storms:
             storm.keeps_down = False
+            storm.cluster.start()
+        await self._until("the regions do not recover", self._are_whole)
         self._events["regions lost under load"] += 1
 
     async def _compare(self) -> None:
         """4 and 5: what each region's stream has of the writes, and its index."""
         regions = (
-            [name for name in self._replicas if name != self.between.lost] if self._is_strong() else self._holders()
+            [name for name in self._replicas if name != self.between.lost] if self._stayed_strong else self._holders()
         )
         await self._until("not every partition is served", lambda: all(all_served(self._of[name]) for name in regions))
-        if self._is_strong():
+        if self._stayed_strong:
             await self._read_all(regions)  # after a barrier in each region, no write of a dead process can follow
             await self._until("a region does not catch up", lambda: self._has_applied(regions))
         await self._read_all(regions)
@@ -290,7 +293,7 @@ class _Strong:
             cluster = self._of[name]
             reader = StreamReader(SimulatedClient(cluster, f"{name}.reader"), TABLE, cluster.random("reader"))
             await reader.drain(20)
-            is_direct = self._plan.races or not self._is_strong()
+            is_direct = self._plan.races or not self._stayed_strong
             self._violations += checks.out_of_order(name, reader.read, self.journal, has_direct_writes=is_direct)
             self._violations += checks.miscounted(self._history, [change.new for change in reader.read])
             self._violations += reader.wrong
@@ -300,8 +303,8 @@ class _Strong:
 
     async def _dissolve_for_good(self) -> None:
         """One plain table is left, with the same items, and nothing of the journal."""
-        self._events["strong after the storm" if self._is_strong() else "plain after the storm"] += 1
-        if self._is_strong():
+        self._events["strong after the storm" if self._stayed_strong else "plain after the storm"] += 1
+        if self._stayed_strong:
             if not self.between.lost:
                 await self._until("the journal is not trimmed", self._is_trimmed)
             await self._update(
@@ -339,9 +342,6 @@ class _Strong:
 
     def _states(self) -> list[str | None]:
         return [table.journal and table.journal.state for name in REGIONS if (table := self._table(name))]
-
-    def _is_strong(self) -> bool:
-        return self._states() == ["ACTIVE"] * len(self._replicas)
 
     def _is_settled(self) -> bool:
         states = [

@@ -37,6 +37,11 @@ class BatchedStream:
         self._timer: asyncio.TimerHandle | None = None
         self._sender = Sender(stream, self._batch, self.close)
 
+    @property
+    def is_congested(self) -> bool:
+        """Whether what can wait should."""
+        return self._size > 2 * BATCH_BYTES
+
     def send(self, message: bytes) -> None:
         """Send a message with the next batch, unless the stream has ended."""
         if self._size > UNSENT_BYTES_MAX:

@@ -108,6 +108,14 @@ class Call(msgspec.Struct):
         self.operation.from_leader = bool(until)
 
 
+class DiskFullError(ApiError):
+    """The partition takes only reads and deletes, so the call changed nothing."""
+
+    def __init__(self, detail: str) -> None:
+        short = "The storage nodes are short of disk space: only reads and deletes are served"
+        super().__init__("ServiceUnavailable", detail or short, status=503)
+
+
 class StalePlanError(ApiError):
     """The table changed after planning, and the catalog now has the change. Plan again with the same operation ids, or
     return this error to the client, whose SDK retries it.

@@ -14,6 +14,7 @@ from typing import Protocol, TypeAlias, TypeVar
 import msgspec
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.requests.call import DiskFullError
 from trizone.cluster.wire import common_pb2
 from trizone.dynamo.errors import ApiError, unavailable, validation
 
@@ -245,8 +246,7 @@ def after_refusal(
                 return AwaitCatalog(refusal.schema_version)
             return sent.tries.again(node, news=False)  # the node's catalog is older than ours
         case _Reason.DISK_FULL:
-            short = "The storage nodes are short of disk space: only reads and deletes are served"
-            return Fail(unavailable(refusal.detail or short))
+            return Fail(DiskFullError(refusal.detail))
         case _Reason.WRONG_CLUSTER:
             routes.suspect(node, now)  # another cluster's node has taken over the address
             return sent.tries.again(routes.next_node(partition, node, now), news=False)

@@ -21,7 +21,7 @@ from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
 
 BATCH_BYTES: Final = 1 << 20
-CACHE_BYTES: Final = 8 << 20
+CACHE_BYTES: Final = 2 << 20
 ENTRY_OVERHEAD: Final = 200
 PAUSE_SECONDS: Final = 0.2
 

@@ -22,6 +22,7 @@ from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import with_news, with_voters, without_journal
+from trizone.dynamo.regions import without_keys
 from trizone.dynamo.table import Journal, Table, encode_table
 from trizone.replicator.catalog import WITNESSES, change_journal, change_table
 from trizone.replicator.peers import PeerError, PeerRegions
@@ -104,8 +105,9 @@ class JournalFounding:
             await self._fail(table, NOT_EMPTY)
             return
         voters = [await create_copy(self._context, journal.id)]
+        definition = encode_table(without_keys(table))
         for region in journal.regions[1:]:
-            request = regions_pb2.JoinRequest(region=self._region, to_region=region, definition=encode_table(table))
+            request = regions_pb2.JoinRequest(region=self._region, to_region=region, definition=definition)
             reply = await self._peers.call(region, "Join", request, regions_pb2.JoinReply)
             if reply.refused:
                 await self._fail(table, reply.error)

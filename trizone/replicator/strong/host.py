@@ -37,7 +37,7 @@ _log = logging.getLogger(__name__)
 
 
 class JournalHost:
-    """The replicator calls `wake` after it has refreshed the catalog."""
+    """The replicator calls `wake` periodically."""
 
     def __init__(self, context: JournalContext, transport: Transport, peers: PeerRegions) -> None:
         self._context, self._transport, self._peers = context, transport, peers
@@ -48,7 +48,7 @@ class JournalHost:
         self._swept: frozenset[int] | None = None
         self._term: _OwnerTerm | None = None
 
-    def wake(self) -> None:
+    async def wake(self) -> None:
         """Start to compete for the journals if there are any, and delete the copies of those that are gone."""
         catalog = self._context.catalog
         if catalog.topology.internal_table(JOURNALS) is None:
@@ -189,10 +189,6 @@ class _OwnerTerm:
         for call in calls:
             self._start(call)
 
-    def _send(self, region: str, message: regions_pb2.JournalMessage) -> None:
-        if (owner := self._links[region].owner) is not None:
-            owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
-
     def _follow_catalog(self) -> None:
         catalog = self._context.catalog
         if catalog.topology.at == self._catalog_at:
@@ -203,7 +199,7 @@ class _OwnerTerm:
             self._running.pop(id_).cancel()
         for id_, table in tables.items():
             if id_ not in self.journals:
-                self.journals[id_] = OwnedJournal(self._context, table, self._send)
+                self.journals[id_] = OwnedJournal(self._context, table, self._links)
                 self._running[id_] = self._tasks.restarting("journal", self.journals[id_].run)
             self.journals[id_].table = table
             for region in self.journals[id_].journal.regions:

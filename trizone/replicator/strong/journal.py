@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
+from trizone.cluster.net.owner_stream import OwnerStream
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
@@ -27,12 +28,11 @@ PAUSE_SECONDS: Final = 0.5
 CUT_OFF_SECONDS: Final = 10.0
 """Without a leader for this long, calls fail at once."""
 HELD_BACK_SECONDS: Final = 10.0
-"""A journal that could not be trimmed for this long is waiting for a region."""
+"""A journal that still has an entry of this age is waiting for a region."""
 CUT_OFF: Final = "This region cannot reach another region of the table, so it serves only eventually consistent reads"
 DISSOLVED: Final = "The table's strong consistency across regions has ended"
 LOST: Final = "This region has lost its copy of the table's journal: dissolve the table from another region"
 
-SendToRegion: TypeAlias = Callable[[str, regions_pb2.JournalMessage], None]
 _log = logging.getLogger(__name__)
 
 
@@ -44,7 +44,7 @@ class OpenJournal:
         context: JournalContext,
         table: Table,
         store: JournalStore,
-        send: SendToRegion,
+        links: Mapping[str, OwnerStream],
     ) -> None:
         assert table.journal is not None
         self.survivor = ""
@@ -54,14 +54,18 @@ class OpenJournal:
         self.voter = JournalVoter(context, table.journal, self.log, self)
         self.writer = JournalWriter(context, table, self.log, self.voter.submit)
         self.applier = JournalApplier(context, table, self.log, self.writer.applied)
-        self._send: SendToRegion | None = send
+        self._links = links
         self.run(self.writer.run)
         self.run(self._apply)
 
     def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
         """As `VoterHost.send`."""
-        if self._send is not None:
-            self._send(region, message)
+        if (link := self._links.get(region)) is not None and link.owner is not None:
+            link.owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
+
+    def is_congested(self, region: str) -> bool:
+        """As `VoterHost.is_congested`."""
+        return (link := self._links.get(region)) is not None and link.owner is not None and link.owner.is_congested
 
     def committed(self, entries: Sequence[Entry]) -> None:
         """As `VoterHost.committed`."""
@@ -71,7 +75,7 @@ class OpenJournal:
 
     def leader_changed(self) -> None:
         """As `VoterHost.leader_changed`."""
-        self.writer.resend(0)
+        self.writer.resend(at_once=True)
 
     def run(self, work: Callable[[], Awaitable[None]]) -> None:
         """As `VoterHost.run`."""
@@ -86,7 +90,7 @@ class OpenJournal:
 
     def close(self, error: Exception | None = None) -> None:
         """End this generation."""
-        self.error, self._send = self.error or error, None
+        self.error, self._links = self.error or error, {}
         self._tasks.cancel()
 
     async def _apply(self) -> None:
@@ -97,14 +101,14 @@ class OpenJournal:
 class OwnedJournal:
     """One journal for as long as this replicator owns it. The host keeps `table` current."""
 
-    def __init__(self, context: JournalContext, table: Table, send: SendToRegion) -> None:
+    def __init__(self, context: JournalContext, table: Table, links: Mapping[str, OwnerStream]) -> None:
         self.table = table
         self.open: OpenJournal | None = None
-        self._context, self._send = context, send
+        self._context, self._links = context, links
         self._calls: list[StrongCall] = []
         self._trouble = ""
         self._led_at = self._trimmed_at = context.clock.boottime()
-        self._first = 0
+        self._last_then = 0  # the end of the log at `_trimmed_at`
         self._changed = asyncio.Event()
 
     @property
@@ -198,7 +202,7 @@ class OwnedJournal:
             _log.error("table %s: %s", self.table.name, LOST)
             self._trouble = LOST
             return
-        opened = self.open = OpenJournal(context, self.table, store, self._send)
+        opened = self.open = OpenJournal(context, self.table, store, self._links)
         self._trouble = ""
         try:
             for call in self._calls:
@@ -236,12 +240,13 @@ class OwnedJournal:
         core = opened.voter.core
         if opened.voter.leader:
             self._led_at = now
-        if core.first_position != self._first or core.first_position > core.last_position:
-            self._first, self._trimmed_at = core.first_position, now
+        if core.first_position > self._last_then:
+            self._last_then, self._trimmed_at = core.last_position, now
         if self.journal.state == "ENDING" and not opened.survivor:
             opened.writer.dissolve()
         opened.writer.drop_ended()
-        opened.writer.resend()
+        if not opened.is_congested(opened.voter.leader):
+            opened.writer.resend(at_once=False)
 
     def _step(self, work: Callable[[OpenJournal], None]) -> None:
         """A failure in one journal must not stop the others."""

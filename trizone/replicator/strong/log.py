@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.cluster.requests.call import DiskFullError
 from trizone.cluster.wire import regions_pb2
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log, LogSummary
@@ -16,7 +17,9 @@ from trizone.replication.messages import Entry
 from trizone.replicator.strong.store import DELETES_MAX, JournalStore
 
 FLUSH_BYTES: Final = 2 << 20
-FLUSH_ENTRIES: Final = 500
+FLUSH_ENTRIES: Final = 100
+OVERDRAFT_BYTES_MAX: Final = 32 << 20
+"""Items that a full disk still takes. Those that were under way would otherwise block later barriers and deletes."""
 
 
 class JournalLog:
@@ -55,7 +58,7 @@ class JournalLog:
 
     def trim(self) -> None:
         """Flush, if there are entries to delete."""
-        if self.trim_to >= self.store.head.first:
+        if self._trimmable:
             self._wanted.set()
 
     async def run(self, flushed: Callable[[int, int], None], trimming: Callable[[int], None]) -> None:
@@ -81,8 +84,12 @@ class JournalLog:
                 callbacks, self._waiting = callbacks + self._waiting, []
             for callback in callbacks:
                 callback()
-            if self.trim_to - self.store.head.first >= DELETES_MAX:
+            if self._trimmable > DELETES_MAX:
                 self._wanted.set()
+
+    @property
+    def _trimmable(self) -> int:
+        return max(0, min(self.trim_to, self.applied) + 1 - self.store.head.first)
 
     def _next_entries(self) -> list[Entry]:
         entries: list[Entry] = []
@@ -98,7 +105,7 @@ class JournalLog:
             shape.cut(entries[0].position)
             shape.append(entries)
             shape.forget(shape.last_position)
-        first = max(head.first, min(min(self.trim_to, self.applied) + 1, head.first + DELETES_MAX))
+        first = head.first + min(self._trimmable, DELETES_MAX + len(entries))
         if first > head.first:
             trimming(first)
             shape.trim(first)
@@ -114,4 +121,10 @@ class JournalLog:
             applied=self.applied,
         )
         rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)
-        await self.store.flush(head, entries, adds_no_items=all(row.deleted for row in rows))
+        size = sum(len(row.body) for row in rows)
+        try:
+            await self.store.flush(replace(head, overdraft=0) if size else head, entries, adds_no_items=not size)
+        except DiskFullError:
+            if head.overdraft + size > OVERDRAFT_BYTES_MAX:
+                raise
+            await self.store.flush(replace(head, overdraft=head.overdraft + size), entries, adds_no_items=True)

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from trizone.cluster.features import Feature
-from trizone.cluster.internal_rows import condition_of
+from trizone.cluster.internal_rows import PAGE_BYTES, condition_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.values import AttributeValue, Item
@@ -30,7 +30,8 @@ class JournalHead(msgspec.Struct, frozen=True):
     """Everything about a copy but its entries, which are those from `first` to `last`.
 
     `made_at`: a version of the catalog that knew the journal. `spans`: as in `LogSummary`. `highest`: no row lies
-    beyond it. Up to `commit` the log is final, and up to `applied` the table has it.
+    beyond it. Up to `commit` the log is final, and up to `applied` the table has it. `overdraft`: the bytes of items
+    taken since the disks are full.
     """
 
     journal: int
@@ -46,6 +47,7 @@ class JournalHead(msgspec.Struct, frozen=True):
     spans: tuple[tuple[int, int], ...] = ()
     commit: int = 0
     applied: int = 0
+    overdraft: int = 0
 
 
 class JournalStore:
@@ -79,9 +81,9 @@ class JournalStore:
             raise _deposed()
         self.head = head
 
-    async def read(self, first: int, last: int) -> list[Entry]:
+    async def read(self, first: int, last: int, max_bytes: int = PAGE_BYTES) -> list[Entry]:
         """Entries from `first` on, at least one. Unless they are committed, a later owner may have replaced them."""
-        rows: list[Any] = await self._rows.page(self._name(first), self._name(last))
+        rows: list[Any] = await self._rows.page(self._name(first), self._name(last), max_bytes)
         if not rows or rows[0]["name"]["S"] != self._name(first):
             raise _deposed()
         return [

@@ -28,6 +28,10 @@ from trizone.replicator.strong.log import JournalLog
 
 TIMING: Final = Timing(beat=0.4, lease=1.5, election_min=2.0, election_max=3.0)
 BATCH_BYTES: Final = 1 << 20
+SMALL_BATCH_BYTES: Final = 32 << 10
+"""A follower that owes no acknowledgement gets this much, even if other journals congest the stream."""
+MEMORY_BYTES: Final = 256 << 10
+"""Applied entries that a leader keeps for a slow follower."""
 UNACKNOWLEDGED_BYTES_MAX: Final = 8 << 20
 APPEND_OVERHEAD: Final = 16 << 10
 """Counted for each Append, which bounds their number too."""
@@ -42,6 +46,9 @@ class VoterHost(Protocol):
 
     def send(self, region: str, message: regions_pb2.JournalMessage) -> None:
         """Send a message, which may get lost."""
+
+    def is_congested(self, region: str) -> bool:
+        """Whether much waits for the stream that all journals share."""
 
     def committed(self, entries: Sequence[Entry]) -> None:
         """The next entries that are committed, and durable here."""
@@ -104,6 +111,7 @@ class JournalVoter:
             applied=head.commit,
             now=self._clock.boottime(),
             contact=self._contact,
+            memory_bytes=MEMORY_BYTES,
         )
         self._patience = self.core.election_timeout()
         self._admission: tuple[int, JournalAdmission] | None = None
@@ -243,7 +251,9 @@ class JournalVoter:
     def _replicate(self, peer: int) -> None:
         unacknowledged = self._contact.followers[peer].unacknowledged
         while sum(size for _, size in unacknowledged) < UNACKNOWLEDGED_BYTES_MAX:
-            made = self.core.sending.append_for(peer, BATCH_BYTES)
+            if unacknowledged and self._host.is_congested(self._regions[peer]):
+                return  # the next acknowledgement goes on
+            made = self.core.sending.append_for(peer, BATCH_BYTES if unacknowledged else SMALL_BATCH_BYTES)
             if made is None:
                 return
             if isinstance(made, Fetch):
@@ -252,7 +262,7 @@ class JournalVoter:
                 self._send_append(made)
 
     async def _fetch(self, fetch: Fetch) -> None:
-        entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1)
+        entries = await self._log.store.read(fetch.first_position, self.core.log.memory_first - 1, fetch.max_bytes)
         if (append := self.core.sending.fetched(fetch.peer, tuple(entries))) is not None:
             self._send_append(append)
         self._replicate(fetch.peer)

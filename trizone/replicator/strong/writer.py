@@ -22,7 +22,7 @@ from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError, replicated_write_co
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
-from trizone.replicator.strong.voter import RESEND_SECONDS
+from trizone.replicator.strong.voter import RESEND_SECONDS, SMALL_BATCH_BYTES
 
 ROUND_WRITES_MAX: Final = 200
 BATCH_BYTES: Final = 512 << 10
@@ -69,6 +69,7 @@ class _Submission:
     others: list[StrongCall] = field(default_factory=list)
     size: int = 0
     sent_at: float = 0.0
+    patience: float = RESEND_SECONDS
     is_committed: bool = False
 
 
@@ -111,12 +112,14 @@ class JournalWriter:
             submission.entry.ends = True
             self._send(submission)
 
-    def resend(self, patience: float = RESEND_SECONDS) -> None:
-        """Send the submissions again that have waited this long."""
+    def resend(self, *, at_once: bool) -> None:
+        """Send the submissions again, or only those that are overdue."""
         now = self._context.clock.boottime()
         for submission in list(self._submitted.values()):
-            if not submission.is_committed and now - submission.sent_at >= patience:
+            if not submission.is_committed and (at_once or now - submission.sent_at >= submission.patience):
                 submission.sent_at = now
+                if submission.size > SMALL_BATCH_BYTES and not at_once:
+                    submission.patience *= 2  # copies must not fill a slow stream
                 self._submit(submission.entry)
 
     def committed(self, entry: regions_pb2.JournalEntry) -> None:
