@@ -16,7 +16,7 @@ from trizone.router.http.messages import HttpRequest, HttpResponse
 TRIES = 4
 PATIENCE = (0.5, 5.0)
 """Seconds that a try waits for its answer: a length between these for each client call."""
-ONCE_SECONDS = 12.0
+ONCE_SECONDS = 27.0
 PAUSE_MAX = 1.0
 _STREAMS = "DynamoDBStreams_20120810"
 _SERVICES = {"DescribeStream": _STREAMS, "GetShardIterator": _STREAMS, "GetRecords": _STREAMS}
