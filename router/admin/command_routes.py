@@ -17,6 +17,7 @@ from trizone.router.admin.commands import (
     PATH,
     AdminCommand,
     AdminConnection,
+    DetachTable,
     ManageNodes,
     ReadJob,
     SplitPartition,
@@ -26,7 +27,14 @@ from trizone.router.admin.commands import (
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.http.messages import HttpRequest
 
-RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (Throttling, ThrottleTable, SplitPartition, ReadJob, ManageNodes)
+RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
+    Throttling,
+    ThrottleTable,
+    SplitPartition,
+    ReadJob,
+    ManageNodes,
+    DetachTable,
+)
 """None of them reads or changes users."""
 BODY_MAX: Final = 65_536
 _INSTEAD: Final = "name the cluster with --config or --data"

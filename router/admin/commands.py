@@ -18,6 +18,7 @@ from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.splits import INTERNAL_NAME, SPLIT_JOB, SPLIT_METHOD, shown_name
 from trizone.cluster.catalog.throttling import DEFAULT_POLICY, POLICIES, POLICY_ID, policy_of
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.clients.admin import AdminClient, InDoubtError, NoLeaderError, Reply, raise_for_error
 from trizone.cluster.clients.records import RecordClient
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
@@ -25,7 +26,8 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.errors import unavailable, validation
-from trizone.dynamo.table import Table, encode_table
+from trizone.dynamo.journals import in_state
+from trizone.dynamo.table import Journal, Table, encode_table
 from trizone.dynamo.throughput_limits import Mode
 from trizone.router.admin.split_keys import cut_at
 
@@ -105,28 +107,54 @@ class ThrottleTable(AdminCommand[bool], frozen=True):
 
     async def run(self, admin: AdminConnection) -> bool:
         """Raises ApiError."""
-        for _ in range(ATTEMPTS_MAX):
-            _check_level(topology := await admin.topology())
-            if (table := topology.table_named(self.table)) is None:
-                raise validation(f"There is no table {self.table!r}.")
-            table = replace(table, throttling="" if self.switch == "default" else self.switch)
-            request = admin_pb2.TableRequest(
-                cluster_id=admin.cluster_id,
-                name=self.table,
-                definition=encode_table(table),
-                schema_version=table.schema_version,
-                table_version=topology.tables[table.id].version,
-            )
-            reply = await admin.call("Admin/UpdateTable", request, admin_pb2.TableReply)
-            if reply.error_type != Conflict.TYPE:
-                raise_for_error(reply)
-                return policy_of(topology).applies_to(table)
-        raise unavailable(f"Table {self.table} keeps changing; try again.")
+        _check_level(topology := await admin.topology())
+        switch = "" if self.switch == "default" else self.switch
+        table = await _change_table(admin, self.table, lambda old: replace(old, throttling=switch))
+        return policy_of(topology).applies_to(table)
+
+
+async def _change_table(admin: AdminConnection, name: str, change: Callable[[Table], Table]) -> Table:
+    """Change a table's definition by compare-and-set, and return the new one."""
+    for _ in range(ATTEMPTS_MAX):
+        topology = await admin.topology()
+        if (old := topology.table_named(name)) is None:
+            raise validation(f"There is no table {name!r}.")
+        if (table := change(old)) == old:
+            return table
+        request = admin_pb2.TableRequest(
+            cluster_id=admin.cluster_id,
+            name=name,
+            definition=encode_table(table),
+            schema_version=table.schema_version,
+            table_version=topology.tables[table.id].version,
+        )
+        reply = await admin.call("Admin/UpdateTable", request, admin_pb2.TableReply)
+        if reply.error_type != Conflict.TYPE:
+            raise_for_error(reply)
+            return table
+    raise unavailable(f"Table {name} keeps changing; try again.")
 
 
 def _check_level(topology: Topology) -> None:
     if not topology.enabled(Feature.THROTTLING):
         raise validation("Throttling needs the new version on every process: finish the upgrade first.")
+
+
+class DetachTable(AdminCommand[tuple[str, Journal | None]], frozen=True):
+    """Returns the table's region and journal. With `unsafe`, it first orders the replicator to end the journal here."""
+
+    table: str
+    unsafe: bool = False
+
+    async def run(self, admin: AdminConnection) -> tuple[str, Journal | None]:
+        """Raises ApiError."""
+        topology = await admin.topology()
+        if topology.table_named(self.table) is None and self.table in witnessed_names(topology):
+            raise validation(f"This region is only the witness of {self.table}, so it has no table to detach.")
+        table = await _change_table(
+            admin, self.table, lambda old: in_state(old, "FORCED") if self.unsafe and old.journal else old
+        )
+        return table.region, table.journal
 
 
 class SplitPartition(AdminCommand[str], frozen=True):

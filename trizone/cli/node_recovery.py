@@ -12,6 +12,7 @@ from pathlib import Path
 from trizone.client.operator_access import settings_in
 from trizone.cluster.catalog.splits import shown_name
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
@@ -24,6 +25,10 @@ from trizone.storagenode.upkeep.unsafe_recovery import RecoveryRefused, StoppedN
 WARNING = (
     "Nothing was changed. Do this only when the other replicas are lost for good: if their nodes ever run again, both "
     "sides may take writes, and one side's are lost. Say --unsafe to do it."
+)
+JOURNAL_WARNING = (
+    "This region votes for tables with strong consistency: {}. It may forget writes that it has confirmed, so it must "
+    "not vote again. First stop its replicators, and dissolve these tables from another region."
 )
 
 
@@ -41,6 +46,8 @@ def recover(arguments: argparse.Namespace) -> int:
         for survivor in survivors:
             if (survivor.partition, survivor.replica) in orders:
                 print(risk(survivor, lambda each: _name(topology, each)), file=sys.stderr)
+        if strong := _strong_tables(topology):
+            print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
         node.check(orders)
         if not arguments.unsafe:
             raise CommandError(WARNING, code=1)
@@ -79,6 +86,11 @@ def _stopped(settings: StorageNodeSettings) -> Iterator[StoppedNode]:
         raise CommandError(f"{str(error).rstrip('.')}.", code=1) from None
     finally:
         os.close(taken.lock)
+
+
+def _strong_tables(topology: Topology) -> list[str]:
+    names = {each.table.name for each in topology.tables.values() if each.table.journal and not each.table.index_of}
+    return sorted(names | witnessed_names(topology))
 
 
 def _order(text: str) -> tuple[int, int]:

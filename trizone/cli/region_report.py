@@ -13,6 +13,7 @@ from google.protobuf.json_format import MessageToDict
 from trizone.local.terminal import RED, Styled, print_table, printable
 
 FIGURES = ("state", "lag", "pending", "sent", "conflicts resolved", "last error")
+JOURNAL_COLUMNS = ("strong table", "region", "state", "leader", "kept", "unapplied", "writes", "conflicts", "trouble")
 
 
 def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) -> int:
@@ -22,7 +23,7 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
         json.dump(_rows(found), sys.stdout, indent=2)
         sys.stdout.write("\n")
         return missing
-    tables = defaultdict(list)
+    tables, journals = defaultdict(list), []
     for region, reply in found.items():
         if reply is None:
             print(f"the replicator of {region} does not answer")
@@ -30,6 +31,7 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
         for peer in reply.peers:
             if not peer.reachable:
                 print(printable(f"{region} cannot reach {peer.region}: {peer.last_error}"))
+        journals += [_journal_row(region, journal) for journal in reply.journals]
         for link in reply.links:
             tables[link.table].append((region, link))
     if tables and details:
@@ -38,9 +40,22 @@ def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) 
         print_table(("table", "from", "to", *FIGURES), rows)
     elif tables:
         print_table(("table", "regions", *FIGURES), (_table_row(name, tables[name]) for name in sorted(tables)))
-    elif not missing:
+    elif not missing and not journals:
         print("no global tables yet")
+    if journals:
+        print(end="\n" if tables else "")
+        print_table(JOURNAL_COLUMNS, sorted(journals, key=lambda row: row[:2]))
     return missing
+
+
+def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
+    first = (journal.table, f"{region} (witness)" if region == journal.witness else region, journal.state)
+    if journal.standby:
+        return *first, *[""] * 5, "no replicator that answered runs this journal"
+    silent = journal.silent and f"no answer from {', '.join(journal.silent)}"
+    trouble = Styled("; ".join(filter(None, (journal.trouble, silent))), RED)
+    counts = (journal.kept, journal.unapplied, journal.writes, journal.conflicts)
+    return *first, journal.leader or Styled("none", RED), *counts, trouble
 
 
 def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
@@ -71,5 +86,9 @@ def _rows(found: dict[str, Any]) -> list[dict[str, Any]]:
         for link in shown["links"]:
             for count in ("pending", "sent", "conflicts", "last_error_ms"):
                 link[count] = int(link[count])
-        rows.append({"region": region, "answers": True, "links": shown["links"], "peers": shown["peers"]})
+        for journal in shown["journals"]:
+            for count in ("epoch", "kept", "unapplied", "writes", "conflicts"):
+                journal[count] = int(journal[count])
+        lists = {name: shown[name] for name in ("links", "peers", "journals")}
+        rows.append({"region": region, "answers": True, **lists})
     return rows

@@ -1,4 +1,4 @@
-"""`trizone regions status` and `trizone regions compare`, which query the running replicators."""
+"""`trizone regions status`, `compare` and `detach`, which need the running replicators."""
 
 from __future__ import annotations
 
@@ -25,6 +25,11 @@ def add_region_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     compare.add_argument("table", help="its name")
     compare.add_argument("--json", action="store_true", help="for programs")
     compare.set_defaults(run=_compare)
+    detach = actions.add_parser("detach", help="let one region go on alone with a strong table: two are lost for good")
+    detach.add_argument("table", help="its name")
+    detach.add_argument("--unsafe", action="store_true", help="do it, and lose what only the other regions had")
+    detach.set_defaults(run=_detach)
+    add_target(detach, config="a replicator's settings")
     add_target(status, config="a replicator's settings", url=parse_endpoint)
     add_target(compare, config="a replicator's settings")
 
@@ -33,6 +38,13 @@ def _status(arguments: argparse.Namespace) -> int:
     from trizone.cli.region_report import show_status
 
     return show_status(connect(locate(arguments)).links(), as_json=arguments.json, details=arguments.details)
+
+
+def _detach(arguments: argparse.Namespace) -> int:
+    from trizone.cli.region_detaching import detach
+
+    detach(connect(locate(arguments)), arguments.table, unsafe=arguments.unsafe)
+    return 0
 
 
 def _compare(arguments: argparse.Namespace) -> int:

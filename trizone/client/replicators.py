@@ -34,7 +34,7 @@ async def links(target: Path | SettingsFiles) -> dict[str, StatusReply | None]:
 
 
 def links_through(router: RouterClient) -> dict[str, StatusReply | None]:
-    """The router's region, with the reply of its first replicator that answers."""
+    """The router's region, with the reply of its first replicator that answers, and the journals of their owner."""
     survey = router.ask(ReplicatorSurvey, "GET", REGIONS_PATH)
     if not survey.replies:
         raise SetupError(
@@ -42,9 +42,17 @@ def links_through(router: RouterClient) -> dict[str, StatusReply | None]:
             "setting replicators, or give this command the replicator's settings with --config."
         )
     try:
-        return {survey.region: next((StatusReply.FromString(each) for each in survey.replies if each), None)}
+        replies = [StatusReply.FromString(each) for each in survey.replies if each]
     except DecodeError:
         raise router.foreign() from None
+    if not replies:
+        return {survey.region: None}
+    first = replies[0]
+    owner = next((each for each in replies if any(not journal.standby for journal in each.journals)), first)
+    if owner is not first:
+        first.ClearField("journals")
+        first.journals.extend(owner.journals)
+    return {survey.region: first}
 
 
 async def compare(target: Path | SettingsFiles, table: str) -> dict[str, CompareReply]:

@@ -17,7 +17,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.replicator.service import Replicator
-from trizone.replicator.status import ReplicatorMetrics
+from trizone.replicator.status import JournalMetrics, ReplicatorMetrics
 
 _log = logging.getLogger("replicator")
 
@@ -34,6 +34,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         await faults.start()
         await replicator.start()
         registry.register(ReplicatorMetrics(replicator))
+        registry.register(JournalMetrics(settings.region, replicator.journals.status))
         await status.start(settings.metrics_listen)
         _log.info("replicator of %s serves at %s", settings.region, replicator.address)
         await until_stopped(stop, replicator.catalog.refused())

@@ -7,15 +7,13 @@ from collections.abc import Callable
 from typing import Final
 
 from trizone.cluster.catalog.conflict import Conflict
-from trizone.cluster.catalog.records import RecordKind
+from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Table, encode_table
 
 ATTEMPTS_MAX: Final = 20
 PAUSE_SECONDS: Final = 0.05
-WITNESSES: Final = RecordKind("witness", Table)
-"""By journal id. The definition has only the journal, this region, and a name that no table can have: NAME/ID."""
 
 
 class RegionCatalog(CatalogClient):

@@ -266,11 +266,11 @@ class Replicator:
         return sorted(self.peers.errors)
 
     def table_links(self) -> list[TableLink]:
-        """All links by table and region, those included that have no partition yet."""
+        """All links by table and region, those included that have no partition yet. Strong tables have none."""
         found = []
         for table in self.catalog.global_tables():
             for replica in table.replicas:
-                if replica.region != self.region and replica.state != "REMOVED":
+                if replica.region != self.region and replica.state != "REMOVED" and table.journal is None:
                     states = [link.state for link in self._links_of(table, replica)]
                     found.append(TableLink(table.name, replica.region, replica.state, states))
         return found

@@ -1,8 +1,8 @@
-"""The status of a replicator's links: counters, lag, parked links and the last error."""
+"""The status of a replicator's links and journals, and their metrics."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -127,3 +127,40 @@ class ReplicatorMetrics(Collector):
         for region in self._replicator.unreachable():
             unreachable.add_metric((region,), 1)
         yield from (lag, pending, parked, sent, conflicts, unreachable)
+
+
+_JOURNAL_GAUGES: Final[tuple[tuple[str, str, Callable[[regions_pb2.JournalStatus], float]], ...]] = (
+    ("kept_entries", "Entries that this region's copy of a journal holds.", lambda each: each.kept),
+    ("unapplied_entries", "Committed entries that this region's table lacks.", lambda each: each.unapplied),
+    ("silent_regions", "On a journal's leader, the regions that do not answer.", lambda each: len(each.silent)),
+    ("trouble", "1 while this region does not vote, apply or take writes.", lambda each: bool(each.trouble)),
+)
+_JOURNAL_COUNTERS: Final[tuple[tuple[str, str, Callable[[regions_pb2.JournalStatus], float]], ...]] = (
+    ("writes", "This region's writes that a journal has committed.", lambda each: each.writes),
+    ("conflicts", "This region's writes that ended with a conflict.", lambda each: each.conflicts),
+)
+
+
+class JournalMetrics(Collector):
+    """The metrics of strong tables. A standby reports only that it knows no leader."""
+
+    def __init__(self, region: str, journals: Callable[[], list[regions_pb2.JournalStatus]]) -> None:
+        self._region, self._journals = region, journals
+
+    def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
+        """All families."""
+        labels = ("region", "table")
+        journals = {each.table: each for each in self._journals()}  # an ended journal's witness may share a name
+        led = GaugeMetricFamily(
+            "trizone_journal_has_leader", "1 while this replicator runs a journal and knows its leader.", labels=labels
+        )
+        for table, journal in journals.items():
+            led.add_metric((self._region, table), bool(journal.leader))
+        yield led
+        for kind, metrics in ((GaugeMetricFamily, _JOURNAL_GAUGES), (CounterMetricFamily, _JOURNAL_COUNTERS)):
+            for name, text, value_of in metrics:
+                family = kind(f"trizone_journal_{name}", text, labels=labels)
+                for table, journal in journals.items():
+                    if not journal.standby:
+                        family.add_metric((self._region, table), value_of(journal))
+                yield family

@@ -22,12 +22,22 @@ PATIENCE = 25.0
 class LinkedRegions:
     """One cluster and one client for each region."""
 
-    def __init__(self, *names: str, auto_admins: int = 1, seed: int = 1, settings: Any = ()) -> None:
+    def __init__(
+        self, *names: str, auto_admins: int = 1, seed: int = 1, settings: Any = (), replicator: Any = ()
+    ) -> None:
         self.network = RegionsNetwork(Random(seed), Trace())
         shape = Shape(partitions=1, auto_admins=auto_admins, settings={**Shape().settings, **dict(settings)})
         self.clusters = {
             name: RegionCluster(
-                seed, None, name, names, self.network, shape=shape, silence=0.5, replicators=1, settings={}
+                seed,
+                None,
+                name,
+                names,
+                self.network,
+                shape=shape,
+                silence=0.5,
+                replicators=1,
+                settings=dict(replicator),
             )
             for name in names
         }

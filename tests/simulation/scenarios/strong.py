@@ -33,9 +33,9 @@ from tests.simulation.workloads.streams import StreamReader
 from tests.simulation.workloads.strong import KEYS, StrongHistory, StrongWorkload
 from tests.support.simulated.process import current_process
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.table import Table
-from trizone.replicator.catalog import WITNESSES
 from trizone.replicator.strong import admission, applier, log
 
 DAY: Final = 86_400.0

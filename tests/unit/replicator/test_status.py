@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import Mock
 
 import pytest
 from prometheus_client import CollectorRegistry
@@ -10,8 +11,10 @@ from prometheus_client.exposition import generate_latest
 
 from tests.support.samples.regional import WEST
 from trizone.cli.region_report import show_status
+from trizone.client.replicators import links_through
+from trizone.cluster.clients.survey import ReplicatorSurvey
 from trizone.cluster.wire import regions_pb2
-from trizone.replicator.status import LinkState, ReplicatorMetrics, TableLink
+from trizone.replicator.status import JournalMetrics, LinkState, ReplicatorMetrics, TableLink
 
 NOW = 1_000.0
 
@@ -111,3 +114,39 @@ def test_status_for_people(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
 def test_status_without_any_table(capsys: pytest.CaptureFixture[str]) -> None:
     assert show_status({"us-east-1": regions_pb2.StatusReply()}, as_json=False) == 0
     assert capsys.readouterr().out == "no global tables yet\n"
+
+
+OWNED = regions_pb2.JournalStatus(
+    table="accounts", state="ACTIVE", leader=WEST, kept=9, unapplied=2, silent=["sa-east-1"], writes=7, conflicts=3
+)
+STANDBY = regions_pb2.JournalStatus(table="locks", state="ACTIVE", witness=WEST, standby=True)
+
+
+def test_a_standby_reports_only_that_it_knows_no_leader() -> None:
+    families = JournalMetrics(WEST, lambda: [OWNED, STANDBY]).collect()
+    found = {(each.name, *each.labels.values()): each.value for family in families for each in family.samples}
+    owned = {"has_leader": 1, "kept_entries": 9, "unapplied_entries": 2, "silent_regions": 1, "trouble": 0}
+    owned |= {"writes_total": 7, "conflicts_total": 3}
+    wanted = {(f"trizone_journal_{name}", WEST, "accounts"): value for name, value in owned.items()}
+    assert found == wanted | {("trizone_journal_has_leader", WEST, "locks"): 0}
+
+
+def test_status_shows_journals(capsys: pytest.CaptureFixture[str]) -> None:
+    found = {WEST: regions_pb2.StatusReply(journals=[STANDBY, OWNED])}
+    assert show_status(found, as_json=False) == 0
+    assert [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()[1:]] == [
+        f"accounts {WEST} ACTIVE {WEST} 9 2 7 3 no answer from sa-east-1",
+        f"locks {WEST} (witness) ACTIVE - - - - - no replicator that answered runs this journal",
+    ]
+    show_status(found, as_json=True)
+    standby, owned = json.loads(capsys.readouterr().out)[0]["journals"]
+    assert (standby["standby"], owned["standby"], owned["kept"], owned["silent"]) == (True, False, 9, ["sa-east-1"])
+
+
+def test_a_router_gives_the_journals_of_their_owner() -> None:
+    first, owner = reply(), regions_pb2.StatusReply(journals=[OWNED])
+    first.journals.append(STANDBY)
+    survey = ReplicatorSurvey(WEST, [None, first.SerializeToString(), owner.SerializeToString()])
+    merged = links_through(Mock(ask=lambda *_: survey))[WEST]
+    assert merged is not None
+    assert (list(merged.links), list(merged.journals)) == (list(first.links), [OWNED])

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.failures import failure
@@ -24,7 +25,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import with_news, with_voters, without_journal
 from trizone.dynamo.regions import without_keys
 from trizone.dynamo.table import Journal, Table, encode_table
-from trizone.replicator.catalog import WITNESSES, change_journal, change_table
+from trizone.replicator.catalog import change_journal, change_table
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.store import create_copy

@@ -21,7 +21,7 @@ from trizone.dynamo.errors import ApiError, overloaded
 from trizone.dynamo.journals import JOURNALS
 from trizone.replicator.peers import PeerRegions
 from trizone.replicator.strong.context import JournalContext
-from trizone.replicator.strong.journal import DISSOLVED, OwnedJournal
+from trizone.replicator.strong.journal import DISSOLVED, OwnedJournal, catalog_status
 from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
 from trizone.replicator.strong.store import delete_orphans
 from trizone.replicator.strong.voter import TIMING
@@ -66,8 +66,10 @@ class JournalHost:
         await self._tasks.stop()
 
     def status(self) -> list[regions_pb2.JournalStatus]:
-        """The journals that this replicator owns."""
-        return [] if self._term is None else self._term.status()
+        """The region's journals. A standby lists them too, so that those without an owner are noticed."""
+        if self._term is None:
+            return [catalog_status(table, standby=True) for table in self._context.catalog.journals().values()]
+        return self._term.status()
 
     async def serve_region(self, stream: Stream) -> None:
         """Regions/Journal."""

@@ -36,6 +36,15 @@ LOST: Final = "This region has lost its copy of the table's journal: dissolve th
 _log = logging.getLogger(__name__)
 
 
+def catalog_status(table: Table, *, standby: bool) -> regions_pb2.JournalStatus:
+    """What the catalog knows of the journal of a table or witness."""
+    journal, name = table.journal, table.name.partition("/")[0]
+    assert journal is not None
+    return regions_pb2.JournalStatus(
+        table=name, state=journal.state, regions=journal.regions, witness=journal.witness, standby=standby
+    )
+
+
 class OpenJournal:
     """One generation of a journal: its voter, applier and writer."""
 
@@ -161,14 +170,8 @@ class OwnedJournal:
 
     def status(self) -> regions_pb2.JournalStatus:
         """For operators."""
-        journal = self.journal
-        status = regions_pb2.JournalStatus(
-            table=self.table.name.partition("/")[0],
-            state=journal.state,
-            regions=journal.regions,
-            witness=journal.witness,
-            trouble=self._trouble or self.refusal,
-        )
+        status = catalog_status(self.table, standby=False)
+        status.trouble = self._trouble or self.refusal
         if (opened := self.open) is not None:
             core, log = opened.voter.core, opened.log
             status.leader, status.epoch = opened.voter.leader, core.epoch

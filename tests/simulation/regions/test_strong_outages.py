@@ -1,0 +1,186 @@
+"""A strong table when regions are lost for good, its journal reaches its limit, or the disks are full."""
+
+import asyncio
+from unittest.mock import patch
+
+import orjson
+import pytest
+
+from tests.simulation.faults.journals import owned_journals
+from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
+from trizone.dynamo.errors import OUTCOME_UNKNOWN
+from trizone.replicator.membership import LOST_SECONDS
+from trizone.replicator.strong.host import SIZE_SECONDS
+from trizone.replicator.strong.journal import HELD_BACK_SECONDS
+from trizone.replicator.strong.voter import JournalVoter
+from trizone.router.http.messages import HttpRequest
+
+REGIONS = (EAST, WEST, SOUTH)
+
+
+def updates(action, *replicas, witness=None):
+    members = {"ReplicaUpdates": [{action: {"RegionName": region}} for region in replicas]}
+    return members | ({"GlobalTableWitnessUpdates": [{action: {"RegionName": witness}}]} if witness else {})
+
+
+def table_in(regions, region, name=TABLE):
+    return regions.topology(region).table_named(name)
+
+
+async def make_strong(regions, *replicas, witness=None, name=TABLE):
+    await regions.start()
+    await regions.create(EAST, TableName=name)
+    await regions.until(lambda: table_in(regions, EAST, name).status == "ACTIVE")
+    members = updates("Create", *replicas, witness=witness)
+    await regions.call(EAST, "UpdateTable", TableName=name, MultiRegionConsistency="STRONG", **members)
+    await regions.until(lambda: table_in(regions, EAST, name).journal.state == "ACTIVE")
+    await regions.until(lambda: all(table_in(regions, each, name).journal.state == "ACTIVE" for each in replicas))
+
+
+async def put(regions, region, name, text="", table=TABLE):
+    """The error's message of a single attempt."""
+    item = {"id": {"S": name}, "text": {"S": text}}
+    reply = await regions.clients[region].call_once("PutItem", {"TableName": table, "Item": item})
+    return reply.body["message"] if reply.error else ""
+
+
+async def ids(regions, region, consistent=True):
+    items = (await regions.call(region, "Scan", ConsistentRead=consistent))["Items"]
+    return "".join(sorted(item["id"]["S"] for item in items))
+
+
+async def lose(regions, *names):
+    for name in names:
+        for member in regions.clusters[name].members:
+            await member.crash(power_lost=True)
+
+
+async def dissolve(regions, region, *replicas, witness=None):
+    await regions.call(region, "UpdateTable", **updates("Delete", *replicas, witness=witness))
+    await regions.until(lambda: table_in(regions, region).journal is None)
+
+
+async def detach(regions, region):
+    body = orjson.dumps({"table": TABLE, "unsafe": True})
+    request = HttpRequest(b"PUT", b"/trizone/commands/DetachTable", {b"host": b"127.0.0.1"}, body)
+    answer = await regions.clusters[region].routers[0].request(request)
+    assert answer.status == 200, answer.body
+    await regions.until(lambda: table_in(regions, region).journal is None)
+
+
+@pytest.mark.slow
+def test_after_one_region_is_lost_the_dissolved_table_has_its_writes_and_takes_eventual_replicas():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        assert not await put(regions, EAST, "a")
+        await lose(regions, EAST)
+        await dissolve(regions, WEST, EAST, SOUTH)
+        await regions.until(lambda: regions.states(WEST)[SOUTH] == "REMOVED")
+        await regions.call(WEST, "PutItem", Item={"id": {"S": "b"}})
+        await regions.update_replica(WEST, "Create", SOUTH)
+        await regions.until(lambda: regions.states(WEST)[SOUTH] == "ACTIVE")
+        assert await ids(regions, SOUTH) == "ab"
+        await regions.start()
+        await regions.until(lambda: table_in(regions, EAST) is None)
+        assert await ids(regions, WEST) == "ab"
+
+    run(story, *REGIONS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("witness", [None, SOUTH])
+def test_a_detached_table_has_its_whole_journal_and_ignores_the_regions_that_return(witness):
+    others = (WEST,) if witness else (WEST, SOUTH)
+
+    async def story(regions):
+        await make_strong(regions, *others, witness=witness)
+        assert not await put(regions, EAST, "a")
+        assert owned_journals(regions.clusters[EAST])[0].status().leader == EAST
+        with patch.object(JournalVoter, "_acknowledged"):  # only the followers learn that it is committed
+            assert not await put(regions, WEST, "b")
+            await lose(regions, WEST, SOUTH)
+            await asyncio.sleep(5)
+        assert await ids(regions, EAST, consistent=False) == "a"
+        await detach(regions, EAST)
+        await regions.call(EAST, "PutItem", Item={"id": {"S": "c"}})
+        assert await ids(regions, EAST) == "abc"
+
+        await regions.start()
+        await regions.call(WEST, "DeleteItem", Key={"id": {"S": "a"}})
+        await regions.call(WEST, "PutItem", Item={"id": {"S": "d"}})
+        await dissolve(regions, WEST, *{EAST, *others} - {WEST}, witness=witness)
+        await asyncio.sleep(LOST_SECONDS + 5)
+        assert (await ids(regions, EAST), await ids(regions, WEST)) == ("abc", "bd")
+        await regions.call(WEST, "DeleteTable")
+        await asyncio.sleep(5)
+        assert await ids(regions, EAST) == "abc"
+        assert not (await regions.call(EAST, "DescribeTable"))["Table"].get("Replicas")
+
+    run(story, *REGIONS)
+
+
+@pytest.mark.slow
+def test_deleting_a_detached_table_leaves_the_other_regions_theirs():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        assert not await put(regions, EAST, "a")
+        await detach(regions, EAST)
+        await regions.call(EAST, "DeleteTable")
+        await asyncio.sleep(LOST_SECONDS + 5)
+        assert (table_in(regions, EAST), await ids(regions, WEST), await ids(regions, SOUTH)) == (None, "a", "a")
+
+    run(story, *REGIONS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("dissolves", [False, True])
+def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region(dissolves):
+    fourth = "us-west-2"
+
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        await make_strong(regions, WEST, witness=fourth, name="healthy")
+        await lose(regions, SOUTH)
+        for name in "abc":
+            assert not await put(regions, EAST, name, "x" * 10_000)
+        await asyncio.sleep(HELD_BACK_SECONDS + 2 * SIZE_SECONDS)
+        for region in (EAST, WEST):
+            refusal = await put(regions, region, "d")
+            assert "journal_bytes_max" in refusal
+            assert OUTCOME_UNKNOWN not in refusal
+            assert await ids(regions, region) == "abc"
+            assert not await put(regions, region, "d", table="healthy")
+        troubles = {
+            each.table: each.trouble for each in regions.clusters[EAST].replicators[0].replicator.journals.status()
+        }
+        assert ("journal_bytes_max" in troubles[TABLE], troubles["healthy"]) == (True, "")
+        if dissolves:
+            await dissolve(regions, EAST, WEST, SOUTH)
+        else:
+            await regions.start()
+            await regions.until(lambda: not any(each.is_held_back for each in owned_journals(regions.clusters[EAST])))
+        await regions.call(EAST, "PutItem", Item={"id": {"S": "e"}})
+        assert await ids(regions, EAST if dissolves else SOUTH) == "abce"
+
+    run(story, *REGIONS, fourth, replicator={"journal_bytes_max": 20_000})
+
+
+def test_reads_deletes_and_dissolving_work_when_all_disks_are_full():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        for name in "abc":
+            assert not await put(regions, EAST, name)
+        assert await ids(regions, SOUTH) == await ids(regions, WEST) == "abc"
+        nodes = [node for cluster in regions.clusters.values() for node in cluster.nodes]
+        for node in nodes:
+            node.disk.fill(0)
+        await regions.until(lambda: all(each.node.short_of_space for each in nodes))
+        await asyncio.sleep(2)
+        assert "short of disk space" in await put(regions, WEST, "d")
+        await regions.call(WEST, "DeleteItem", Key={"id": {"S": "a"}})
+        assert [await ids(regions, region) for region in REGIONS] == ["bc"] * 3
+        await dissolve(regions, EAST, WEST, SOUTH)
+        await regions.until(lambda: table_in(regions, WEST) is table_in(regions, SOUTH) is None)
+        assert await ids(regions, EAST) == "bc"
+
+    run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})

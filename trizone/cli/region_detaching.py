@@ -1,0 +1,50 @@
+"""`trizone regions detach`: lets one region go on alone with a strong table whose other two are lost for good."""
+
+from __future__ import annotations
+
+import sys
+import time
+from typing import Any
+
+from trizone.client.cluster_client import ClusterClient
+from trizone.errors import CommandError
+from trizone.local.terminal import printable
+from trizone.router.admin.commands import DetachTable
+
+POLL_S = 0.2
+GOES_ON = "The table is being detached, and takes no writes until a replicator has finished that."
+
+
+def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
+    """Say what can be lost and, if `unsafe`, detach the table and wait for that. Raises CommandError, ClientError."""
+    region, journal = client.run(DetachTable(table))
+    if journal is None:
+        raise CommandError(f"Table {table} has no strong consistency across regions, so nothing was changed.", code=1)
+    unchanged = GOES_ON if journal.state == "FORCED" else "Nothing was changed."
+    status = _status(client, region, table, unchanged)
+    others = " and ".join(each for each in journal.regions if each != region)
+    print(
+        f"Detaching {table} in {region} loses the writes that only {others} have, and may apply some that were never "
+        "acknowledged. If those regions return, they go on with a separate table of this name.",
+        file=sys.stderr,
+    )
+    if status is not None and status.leader:
+        print("Another region still answers. Dissolving the table with UpdateTable loses nothing.", file=sys.stderr)
+    if not unsafe:
+        raise CommandError(f"{unchanged} Say --unsafe only if both are lost for good.", code=1)
+    ended, told = journal.id, ""
+    journal = client.run(DetachTable(table, unsafe=True))[1]
+    while journal is not None and journal.id == ended:
+        time.sleep(POLL_S)
+        status = _status(client, region, table, GOES_ON)
+        if status is not None and status.state == "FORCED" and status.trouble not in ("", told):
+            print(printable(f"{(told := status.trouble)}."), file=sys.stderr)
+        journal = client.run(DetachTable(table))[1]
+    print(f"Table {table} is a plain table in {region} now.")
+
+
+def _status(client: ClusterClient, region: str, table: str, consequence: str) -> Any:
+    """The journal's status, if the replicator has one."""
+    if (reply := client.links().get(region)) is None:
+        raise CommandError(f"No replicator of {region} answers; start one. {consequence}", code=1)
+    return next((each for each in reply.journals if each.table == table), None)

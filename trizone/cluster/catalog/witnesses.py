@@ -1,0 +1,17 @@
+"""The catalog's records of the strongly consistent tables for which this region is the witness."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.cluster.catalog.records import RecordKind
+from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.table import Table
+
+WITNESSES: Final = RecordKind("witness", Table)
+"""By journal id. The definition has only the journal, this region, and a name that no table can have: NAME/ID."""
+
+
+def witnessed_names(topology: Topology) -> set[str]:
+    """The names that those tables have in their other regions."""
+    return {each.name.partition("/")[0] for each in WITNESSES.all(topology.records).values()}
