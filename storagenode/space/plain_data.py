@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.runtime.disk import Disk
@@ -17,7 +18,7 @@ class PlainData:
         """Blocks. Raises OSError."""
         self._disk, self._folder = disk, folder
         self.is_watched = is_watched
-        self.is_gone = disk.exists(f"{folder}/{FILE_NAME}")
+        self.is_gone = self._is_marked = disk.exists(f"{folder}/{FILE_NAME}")
         self.findings = 0
         if not is_watched:
             self.found()
@@ -27,12 +28,16 @@ class PlainData:
     def found(self) -> None:
         """Plain data is on the disk, or about to be written. This blocks only when it removes the marker."""
         self.findings += 1
-        if self.is_gone:
-            self.is_gone = False
-            self._disk.remove(f"{self._folder}/{FILE_NAME}")
-            self._disk.sync_directory(self._folder)
+        self.is_gone = False
+        if self._is_marked:
+            with suppress(OSError):  # callers are in the middle of a step; the next finding tries again
+                with suppress(FileNotFoundError):
+                    self._disk.remove(f"{self._folder}/{FILE_NAME}")
+                self._disk.sync_directory(self._folder)
+                self._is_marked = False
 
     def record_gone(self) -> None:
         """Write the marker. Blocks, so that no plain data can arrive meanwhile. Raises OSError."""
+        self._is_marked = True
         replace_file(self._disk, self._folder, FILE_NAME, b"")
         self.is_gone = True
