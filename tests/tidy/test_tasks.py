@@ -10,7 +10,7 @@ BARE = ("create_task", "ensure_future")
 ALLOWED = {
     "trizone/cluster/runtime/tasks.py": "*",
     # Request paths: the task serves one request or connection, and reports its errors there.
-    "trizone/cluster/clients/catalog.py": "confirm",
+    "trizone/cluster/clients/catalog.py": "_refresh_soon",
     "trizone/cluster/net/grpc_transport.py": "start",
     "trizone/cluster/net/listener.py": "*",
     "trizone/cluster/net/local_streams.py": "*",
