@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
@@ -82,8 +82,11 @@ class AgreedJournal:
             last[name] = value_of(item)
 
 
-def unlinearizable(history: StrongHistory) -> Iterator[str]:
-    for key, operations in history.strong_by_key():
+def unlinearizable(history: StrongHistory, written: Collection[Value]) -> Iterator[str]:
+    """A write with an unknown outcome whose value is not among those `written` is taken not to have happened."""
+    for key, all_operations in history.strong_by_key():
+        seen = {None, *written, *(each.found for each in all_operations)}
+        operations = [each for each in all_operations if each.done is not None or each.value in seen]
         try:
             if (stuck := check_item(operations)) is not None:
                 yield f"the history of {key} is not linearizable:\n{stuck}"

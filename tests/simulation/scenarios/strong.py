@@ -113,6 +113,7 @@ class _Strong:
         self._seed, self._plan, self._random = seed, plan, Random(f"{seed}/story")
         self._violations: list[str] = []
         self._events: Counter[str] = Counter()
+        self._written: set[Any] = set()
         self._ended, self._stayed_strong = 0.0, False
         self.journal = checks.AgreedJournal()
         self._network = RegionsNetwork(Random(f"{seed}/network"), Trace())
@@ -203,7 +204,8 @@ class _Strong:
             await self._dissolve_for_good()
         except Failed as failed:
             self._violations.append(str(failed))
-        self._violations += [*self._history.unexpected, *checks.unlinearizable(self._history)]  # 1
+        self._written.update(*self.journal.values().values())
+        self._violations += [*self._history.unexpected, *checks.unlinearizable(self._history, self._written)]  # 1
         self._violations += [*self.journal.lost_updates(), *checks.needless_conflicts(self._history)]  # 3, 6
         self._ended = asyncio.get_running_loop().time()
         for cluster in self._of.values():
@@ -297,6 +299,7 @@ class _Strong:
             self._violations += checks.out_of_order(name, reader.read, self.journal, has_direct_writes=is_direct)
             self._violations += checks.miscounted(self._history, [change.new for change in reader.read])
             self._violations += reader.wrong
+            self._written.update(change.new for change in reader.read)
             await self._until(
                 f"the index of {name} stays wrong", lambda cluster=cluster: not any(_index_faults(cluster))
             )
