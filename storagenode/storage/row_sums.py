@@ -164,7 +164,7 @@ class RowWalk:
 DAMAGED_TOLD_MAX: Final = 3
 
 
-class _RowSource(Protocol):
+class _OpenedStore(Protocol):
     def row(self, key: bytes) -> bytes | None: ...
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]: ...
@@ -216,7 +216,7 @@ class RowSum:
             self._walk.moved(changes)
 
 
-def load_sum(store: _RowSource, position: int) -> RowSum:
+def load_sum(store: _OpenedStore, position: int) -> RowSum:
     """The sum of a store that has just been opened at `position`. Raises StoreBroken."""
     if (encrypted := store.row(layout.ENCRYPTION_KEY)) is not None:
         record_in(encrypted)
