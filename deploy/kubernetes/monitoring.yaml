@@ -329,6 +329,23 @@ spec:
             summary: "The archive is missing, full, incomplete or not shared: backups or restores can fail"
             runbook_url: docs/using/troubleshooting.md#trizonearchivefailing
 
+    - name: trizone-encryption
+      rules:
+        - alert: TrizoneTableLocked
+          expr: trizone_autoadmin_tables_locked > 0
+          for: 2m
+          labels: { severity: page }
+          annotations:
+            summary: "The key service refuses the key of {{ $value }} tables"
+            runbook_url: docs/using/troubleshooting.md#trizonetablelocked
+        - alert: TrizoneKeyServiceFailing
+          expr: trizone_autoadmin_key_service_problem > 0
+          for: 2m
+          labels: { severity: page }
+          annotations:
+            summary: "The key service is unreachable: a storage node that restarts cannot read its tables"
+            runbook_url: docs/using/troubleshooting.md#trizonekeyservicefailing
+
     - name: trizone-regions
       rules:
         - alert: TrizoneRegionLag

@@ -12,6 +12,13 @@ from tests.support.launching import eventually
 
 MINISTACK = Client("ministack", "", python=("ministack==1.5.33",))
 KINESALITE = Client("kinesalite", "", node=("kinesalite@3.3.3",))
+MOTO = Client("moto", "bin/moto_server -H 127.0.0.1 -p", python=("moto[dynamodb]", "flask", "flask-cors"))
+
+
+def moto():
+    """Yields its URL. Raises NotHereError."""
+    port = _free_port()
+    return _served(MOTO, [*MOTO.program.split(), str(port)], port, {})
 
 
 def ministack():

@@ -9,13 +9,14 @@ import boto3
 import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, Client, NotHereError, prepare
+from tests.clients.servers import MOTO
 from tests.support.launching import eventually, finished
 from tests.support.samples.copied_table import fill, items_of, schema_in
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
 SOURCES = (
-    Client("moto", "bin/moto_server -H 127.0.0.1 -p", python=("moto[dynamodb]", "flask", "flask-cors")),
+    MOTO,
     Client("dynalite", "node_modules/.bin/dynalite --host 127.0.0.1 --port", node=("dynalite",)),
 )
 

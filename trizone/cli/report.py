@@ -28,6 +28,7 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
         content |= {"archive": status.archive} if status.archive else {}
+        content |= {"encryption": status.encryption} if status.encryption else {}
         print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
         return
     print(f"region {status.region}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
@@ -52,6 +53,17 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
         print("\n--details shows every partition and replica, --table NAME those of one table.")
     _show_hot(status)
     _show_archive(status)
+    _show_encryption(status)
+
+
+def _show_encryption(status: Status) -> None:
+    if (found := status.encryption) is None:
+        return
+    notes = [f"plain data is left on {', '.join(found.plain_nodes)}"] if found.plain_nodes else []
+    notes += [f"no answer from {', '.join(found.silent_nodes)}"] if found.silent_nodes else []
+    print(f"\nencryption: {'; '.join(notes) or 'no plain copy is left on the storage nodes'}")
+    for line in (*(f"{name} is locked: {why}" for name, why in found.locked.items()), *filter(None, [found.problem])):
+        print(f"  {printable(line)}")
 
 
 def _show_archive(status: Status) -> None:
@@ -157,12 +169,14 @@ def show_tables(tables: Sequence[TableStatus], *, as_json: bool) -> None:
     elif not tables:
         print("no tables yet")
     else:
-        print_table(("table", "status", "key", "items", "bytes", "indexes"), map(_table, tables))
+        columns = ("table", "status", "key", "items", "bytes", "indexes", "encryption")
+        shown = len(columns) - all(table.encryption == "off" for table in tables)
+        print_table(columns[:shown], (_table(table)[:shown] for table in tables))
 
 
 def _table(table: TableStatus) -> Sequence[object]:
     key = ", ".join(f"{name} ({kind})" for name, kind in table.key.items())
-    return table.name, table.status, key, table.items, table.size_bytes, ", ".join(table.indexes)
+    return table.name, table.status, key, table.items, table.size_bytes, ", ".join(table.indexes), table.encryption
 
 
 def show_nodes(nodes: Sequence[NodeStatus]) -> None:

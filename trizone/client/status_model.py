@@ -10,7 +10,7 @@ from typing import Any
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
-from trizone.cluster.catalog.splits import DELETED_MARK
+from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.keys import AFTER_ALL_KEYS
@@ -76,6 +76,19 @@ class TableStatus:
     items: int | None
     size_bytes: int | None
     indexes: tuple[str, ...]
+    encryption: str = "off"
+    """off, on, locked, or encrypting while a storage node holds plain data."""
+
+
+@dataclass(frozen=True)
+class EncryptionStatus:
+    """`plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` has the reason by table."""
+
+    plain_nodes: tuple[str, ...]
+    silent_nodes: tuple[str, ...]
+    locked: dict[str, str]
+    problem: str
+    """Why the key service cannot be used."""
 
 
 @dataclass(frozen=True)
@@ -123,6 +136,8 @@ class Status:
     jobs: Mapping[str, Job] = field(default_factory=dict)
     archive: ArchiveStatus | None = None
     """None while it is unused, or auto-admin has no leader."""
+    encryption: EncryptionStatus | None = None
+    """None while it is unused."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -136,6 +151,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     silent = [each for each in processes if each.role == "storagenode" and each.name not in names]
     silent += [each for each in admins if survey.members[each.address] is None]
     replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
+    plain = tuple(sorted(report.node.name for report in reports.values() if not report.encrypted))
+    absent = tuple(each.name for each in silent if each.role == "storagenode")
     return Status(
         endpoint=endpoint,
         processes=processes,
@@ -144,7 +161,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         auto_admins=tuple(_auto_admin(process.name, members[process.address].member) for process in admins),
         region=survey.region,
         has_catalog=bool(catalog.nodes),
-        tables=tuple(_tables(catalog, replicas)),
+        tables=tuple(_tables(catalog, replicas, has_plain_data=bool(plain))),
+        encryption=_encryption(catalog, plain, absent, members.values()),
         silent=frozenset(process.address for process in silent),
         survivors=dict(_survivors(catalog, replicas)),
         archive=next(_archives(members.values()), None),
@@ -180,6 +198,24 @@ def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatu
             yield ArchiveStatus(each.location, each.size, each.tables, lag, problems, each.history, each.forked_from)
 
 
+def _encryption(
+    catalog: common_pb2.CatalogUpdate,
+    plain: tuple[str, ...],
+    silent: tuple[str, ...],
+    members: Iterable[admin_pb2.StatusReply],
+) -> EncryptionStatus | None:
+    tables = [decode_table(record.definition) for record in catalog.tables]
+    problem = next((member.key_problem for member in members if member.member.serving), "")
+    if not problem and not any(table.encryption for table in tables):
+        return None
+    locked = {
+        name: table.key_refusal.message
+        for table in tables
+        if table.key_refusal and (name := table.name or (table.internal and f"{INTERNAL_NAME} {table.internal}"))
+    }
+    return EncryptionStatus(plain, silent, locked, problem)
+
+
 def _processes(
     region: str,
     catalog: common_pb2.CatalogUpdate,
@@ -211,7 +247,9 @@ def _has_items(replica: node_pb2.ReplicaReport) -> bool:
     return not replica.log_only and not replica.lacks_state
 
 
-def _tables(catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport]) -> Iterator[TableStatus]:
+def _tables(
+    catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport], *, has_plain_data: bool
+) -> Iterator[TableStatus]:
     """Users' tables by name, counted at the replica of each partition that has applied most."""
     newest = defaultdict(list)
     for partition in _active(catalog):
@@ -221,6 +259,7 @@ def _tables(catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.R
         table = decode_table(record.definition)
         counts = [replica for replica in newest[record.table] if replica is not None]
         complete = len(counts) == len(newest[record.table])
+        encrypted = "locked" if table.key_refusal else "encrypting" if has_plain_data else "on"
         yield TableStatus(
             name=record.name,
             status=table.status,
@@ -228,6 +267,7 @@ def _tables(catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.R
             items=sum(replica.items for replica in counts) if complete else None,
             size_bytes=sum(replica.size for replica in counts) if complete else None,
             indexes=tuple(index.name for index in (*table.local_indexes, *table.global_indexes)),
+            encryption=encrypted if table.encryption else "off",
         )
 
 

@@ -689,6 +689,46 @@ tests:
       - eval_time: 20m
         alertname: TrizoneArchiveFailing
         exp_alerts: []
+  - name: TrizoneTableLocked fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_tables_locked{instance="admin-1"}', values: "1x10" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneTableLocked
+        exp_alerts:
+          - exp_labels: { severity: page, instance: "admin-1" }
+            exp_annotations:
+              summary: "The key service refuses the key of 1 tables"
+              runbook_url: docs/using/troubleshooting.md#trizonetablelocked
+  - name: TrizoneTableLocked stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_tables_locked{instance="admin-1"}', values: "0x4 1x5" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneTableLocked
+        exp_alerts: []
+  - name: TrizoneKeyServiceFailing fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_key_service_problem{instance="admin-1"}', values: "1x10" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneKeyServiceFailing
+        exp_alerts:
+          - exp_labels: { severity: page, instance: "admin-1" }
+            exp_annotations:
+              summary: "The key service is unreachable: a storage node that restarts cannot read its tables"
+              runbook_url: docs/using/troubleshooting.md#trizonekeyservicefailing
+  - name: TrizoneKeyServiceFailing stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_key_service_problem{instance="admin-1"}', values: "0x4 1x5" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TrizoneKeyServiceFailing
+        exp_alerts: []
   - name: TrizoneRegionLag fires
     interval: 1m
     input_series:

@@ -152,3 +152,23 @@ def test_the_plan_shows_a_replica_that_an_unfinished_update_has_not_yet_removed(
     leave_unfinished(stack, Orders=global_table())
     changes = stack.plan(template(Orders=global_table()))["Changes"]
     assert [each["ResourceChange"]["LogicalResourceId"] for each in changes] == ["Orders"]
+
+
+def test_each_replica_has_its_own_key(stack, cluster):
+    def deploy(there):
+        replicas = [
+            {"Region": region, "SSESpecification": {"KMSMasterKeyId": key}}
+            for region, key in (("us-east-1", "alias/here"), (OTHER, there))
+        ]
+        return stack.deploy(Orders=global_table(Replicas=replicas, SSESpecification={"SSEEnabled": True}))
+
+    def key_in(region):
+        described = cluster.client(region=region).describe_table(TableName=name)["Table"]
+        return described["SSEDescription"]["KMSMasterKeyArn"]
+
+    assert deploy("alias/there") == "CREATE_COMPLETE"
+    name = stack.fill()
+    assert key_in(OTHER) == f"arn:aws:kms:{OTHER}:000000000000:alias/there"
+    assert deploy("alias/newer") == "UPDATE_COMPLETE"
+    eventually(lambda: key_in(OTHER).endswith("alias/newer"))
+    assert key_in("us-east-1").endswith("alias/here")

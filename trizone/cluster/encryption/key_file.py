@@ -1,6 +1,7 @@
 """The file with the master keys of encryption at rest, and the key service that reads it.
 
-docs/developing/data-format.md has the format. Keys and their versions are only ever added.
+It is TOML: `format`, a `checksum` of all ids and versions, and one `[[keys]]` table for each `MasterKey`, with versions
+in base64. Keys and versions are only ever added. A wrapped data key has the format of `security.secrets`.
 """
 
 from __future__ import annotations
@@ -85,7 +86,7 @@ def read_keys(path: Path) -> MasterKeys:
     except OSError as error:
         raise KeyFileError(f"The encryption key file {path} cannot be read: {error.strerror}. {LOSS}.") from None
     except (TextError, msgspec.ValidationError) as error:
-        reason = error if isinstance(error, TextError) else "it has other members"  # that text could quote a key
+        reason = str(error).replace("$.", "")  # neither error quotes a key
         raise KeyFileError(f"{path} is damaged, or is no encryption key file of Trizone: {reason}.") from None
     except SecretError as error:
         raise KeyFileError(str(error)) from None

@@ -11,8 +11,9 @@ import msgspec
 from trizone.cluster.catalog.splits import DELETED_MARK
 
 UNKNOWN: Final = "–"
-_GOOD: Final = {"ok", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
+_GOOD: Final = {"ok", "on", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
 _BAD: Final = {"no leader", "no majority", "killed", "down", "failed", "failing", "enable_failed", "remove"}
+_BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
 
 
 class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -31,7 +32,7 @@ Cells: TypeAlias = Sequence[GridCell | str]
 def badge(state: str) -> GridCell:
     """A state in its colour."""
     state = state.lower()
-    return GridCell(state, f"badge {'good' if state in _GOOD else 'bad' if state in _BAD else 'warn'}")
+    return GridCell(state, f"badge {'good' if state in _GOOD else 'bad' if state in _BAD | _BAD_KEY else 'warn'}")
 
 
 def share(fraction: float) -> GridCell:

@@ -10,7 +10,17 @@ from typing import Final, NamedTuple
 
 from trizone.client.status_model import PartitionStatus, Status, health_of
 from trizone.cluster.faults.model import FaultStatus
-from trizone.console.model.cells import UNKNOWN, Cells, badge, count_text, rate_text, share, size_text, table_link
+from trizone.console.model.cells import (
+    UNKNOWN,
+    Cells,
+    GridCell,
+    badge,
+    count_text,
+    rate_text,
+    share,
+    size_text,
+    table_link,
+)
 from trizone.console.model.table_view import key_label
 from trizone.local.terminal import counted
 
@@ -163,13 +173,14 @@ class ClusterPicture:
 
     @cached_property
     def table_rows(self) -> dict[str, Cells]:
-        """By name: name, state, key, indexes, partitions, items, size, read and write units."""
+        """By name: name, state, key, encryption, indexes, partitions, items, size, read and write units."""
         partitions = defaultdict(list)
         for partition in self.status.partitions:
             partitions[partition.base_table].append(partition)
         return {
             each.name: [
                 *(table_link(each.name), badge(each.status), key_label(each.key)),
+                GridCell("off", "muted") if each.encryption == "off" else badge(each.encryption),
                 *map(count_text, (len(each.indexes), len(partitions[each.name]), each.items)),
                 size_text(each.size_bytes),
                 *map(rate_text, _units(partitions[each.name])),

@@ -12,7 +12,7 @@ from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.widgets import ActionButton, box, text, text_field
 from trizone.errors import ClientError
 
-HEADINGS = ("Name", "State", "Key")
+HEADINGS = ("Name", "State", "Key", "Encryption")
 FIGURES = ("Indexes", "Partitions", "Items", "Size", "Read units/s", "Write units/s")
 
 

@@ -1,0 +1,80 @@
+"""`kms_endpoint` against moto's KMS."""
+
+import boto3
+import pytest
+
+from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
+from tests.clients.servers import moto
+from tests.integration.encryption.tables import (
+    INACCESSIBLE,
+    ITEM,
+    QUICK,
+    await_items,
+    await_status,
+    create,
+    described,
+    keys_of,
+    rejection,
+    under,
+)
+from tests.support.launching import eventually, finished, running
+from trizone import Cluster
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
+DUMMY = {"region_name": "us-east-1", "aws_access_key_id": "any", "aws_secret_access_key": "any"}
+
+
+@pytest.fixture(scope="module")
+def kms():
+    try:
+        with moto() as url:
+            yield boto3.client("kms", endpoint_url=url, **DUMMY)
+    except NotHereError as reason:
+        pytest.skip(str(reason))
+
+
+@pytest.fixture
+def cluster(kms):
+    with Cluster(settings={"kms_endpoint": kms.meta.endpoint_url, **QUICK}) as running_cluster:
+        yield running_cluster
+
+
+def test_a_key_is_resolved_rotated_disabled_and_enabled(kms, cluster):
+    key, client = kms.create_key()["KeyMetadata"], cluster.client()
+    kms.create_alias(AliasName="alias/orders", TargetKeyId=key["KeyId"])
+    assert create(client, "orders", "alias/orders")["SSEDescription"]["KMSMasterKeyArn"] == key["Arn"]
+    kms.rotate_key_on_demand(KeyId=key["KeyId"])
+    kms.disable_key(KeyId=key["KeyId"])
+    await_status(client, "orders", INACCESSIBLE)
+    assert f"DisabledException: {key['Arn']} is disabled." in rejection(client.get_item, TableName="orders", Key=ITEM)
+    assert "SSEDescription" not in create(client, "others")
+    kms.enable_key(KeyId=key["KeyId"])
+    await_items(client, "orders")
+    kms.schedule_key_deletion(KeyId=key["KeyId"], PendingWindowInDays=7)
+    eventually(lambda: described(client, "orders")["TableStatus"] == INACCESSIBLE)
+    assert "is pending deletion" in rejection(client.scan, TableName="orders")
+
+
+def test_unusable_keys_are_refused(kms, cluster):
+    create(client := cluster.client(), "orders")
+    before, signing = keys_of(cluster, "orders"), kms.create_key(KeyUsage="SIGN_VERIFY", KeySpec="ECC_NIST_P256")
+    for key, problem in (
+        ("alias/none", "NotFoundException"),
+        ("no-such-key", "NotFoundException"),
+        (signing["KeyMetadata"]["Arn"], "not a symmetric encryption key"),
+    ):
+        assert problem in rejection(client.update_table, TableName="orders", SSESpecification=under(key))
+    assert keys_of(cluster, "orders") == before
+
+
+def test_a_made_up_key_stays_readable_when_the_endpoint_is_set(kms, tmp_path):
+    place = ("--data", str(tmp_path / "data"))
+    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576")
+    with running(*options) as up:
+        client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
+        before = create(client, "orders", "no-such-key")["SSEDescription"]
+    with running(*options, "--set", f"kms_endpoint={kms.meta.endpoint_url}") as up:
+        client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
+        eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, 60)
+        await_items(client, "orders")
+        assert described(client, "orders")["SSEDescription"] == before

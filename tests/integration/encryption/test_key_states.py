@@ -1,0 +1,201 @@
+"""Keys of a key file and the fault key-disabled, as clients see them."""
+
+import pytest
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+from tests.integration.encryption.tables import (
+    INACCESSIBLE,
+    ITEM,
+    QUICK,
+    await_items,
+    await_status,
+    create,
+    described,
+    keys_of,
+    rejection,
+    under,
+)
+from tests.support.launching import eventually
+from trizone import Cluster
+from trizone.__main__ import main
+from trizone.client.cluster_client import ClusterClient
+from trizone.client.target import parse_endpoint
+
+DISABLED = "KMS key disabled error: com.amazonaws.services.kms.model.DisabledException: "
+STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}
+OTHER = "eu-west-1"
+
+
+@pytest.fixture
+def key_file(tmp_path):
+    path = tmp_path / "keys"
+    for name in ([], ["mine"], ["spare"]):
+        assert main(["key", "create", *name, "--file", str(path)]) == 0
+    return path
+
+
+@pytest.fixture
+def key(key_file):
+    def run(*words):
+        assert main(["key", *words, "--file", str(key_file)]) == 0
+
+    return run
+
+
+@pytest.fixture
+def cluster(key_file):
+    with Cluster(encrypt=key_file, settings=QUICK) as running:
+        yield running
+
+
+def status_of(cluster):
+    return ClusterClient(parse_endpoint(cluster.endpoint), {}).status()
+
+
+def check_locked(client, name):
+    """What DynamoDB refuses and what it allows while a key is disabled."""
+    table, statement = {"TableName": name}, {"Statement": f"SELECT * FROM \"{name}\" WHERE id = '1'"}
+    refused = [
+        (client.get_item, table | {"Key": ITEM}),
+        (client.put_item, table | {"Item": ITEM}),
+        (client.scan, table),
+        (client.batch_get_item, {"RequestItems": {name: {"Keys": [ITEM]}}}),
+        (client.transact_write_items, {"TransactItems": [{"Put": table | {"Item": ITEM}}]}),
+        (client.execute_statement, statement),
+        (client.execute_transaction, {"TransactStatements": [statement]}),
+        (client.create_backup, table | {"BackupName": "never"}),
+        (client.update_time_to_live, table | {"TimeToLiveSpecification": {"Enabled": True, "AttributeName": "t"}}),
+        (client.update_contributor_insights, table | {"ContributorInsightsAction": "ENABLE"}),
+        (client.update_table, table | {"SSESpecification": {"Enabled": False}}),
+    ]
+    shown = described(client, name)
+    reason = f"{DISABLED}{shown['SSEDescription']['KMSMasterKeyArn']} is disabled. (Service: AWSKMS; Status Code: 400;"
+    for call, members in refused:
+        assert rejection(call, **members).startswith(reason)
+    assert client.batch_execute_statement(Statements=[statement])["Responses"][0]["Error"]["Message"].startswith(reason)
+    assert (shown["TableStatus"], shown["SSEDescription"]["Status"]) == (INACCESSIBLE, "ENABLED")
+    assert "InaccessibleEncryptionDateTime" in shown["SSEDescription"]
+    client.tag_resource(ResourceArn=shown["TableArn"], Tags=[{"Key": "a", "Value": "b"}])
+    client.update_table(**table, BillingMode="PAY_PER_REQUEST")
+
+
+def test_the_fault_needs_no_key_service_and_spares_other_tables(trizone_client, trizone_faults):
+    client = trizone_client
+    create(client, "orders", "made-up")
+    create(client, "others")
+    with trizone_faults.key_disabled("orders"):
+        check_locked(client, "orders")
+        assert client.scan(TableName="others")["Count"] == 1
+    assert described(client, "orders")["SSEDescription"].keys() == {"Status", "SSEType", "KMSMasterKeyArn"}
+    assert client.scan(TableName="orders")["Count"] == 1
+    with trizone_faults.key_disabled():
+        assert rejection(client.scan, TableName="others").startswith(DISABLED)
+
+
+def test_the_status_follows_the_errors_after_its_delay():
+    with Cluster(settings={"inaccessible_status_delay": 3600}) as cluster:
+        create(client := cluster.client(), "orders")
+        cluster.faults.key_disabled("orders")
+        assert rejection(client.scan, TableName="orders").startswith(DISABLED)
+        assert described(client, "orders")["TableStatus"] == "ACTIVE"
+
+
+def test_a_disabled_key_locks_its_tables_until_it_is_enabled(cluster, key):
+    create(client := cluster.client(), "orders", "alias/mine")
+    assert "SSEDescription" not in create(client, "others")
+    assert [each.encryption for each in status_of(cluster).tables] == ["on", "on"]
+    key("disable", "mine")
+    await_status(client, "orders", INACCESSIBLE)
+    check_locked(client, "orders")
+    assert [each.encryption for each in status_of(cluster).tables] == ["locked", "on"]
+    assert rejection(create, client, "another", "alias/mine").startswith(DISABLED)
+    client.put_item(TableName="others", Item=ITEM)
+    key("enable", "mine")
+    await_status(client, "orders", "ACTIVE")
+    await_items(client, "orders")
+
+
+def test_another_key_wraps_the_data_keys_again_and_frees_the_old_one(cluster, key):
+    create(client := cluster.client(), "orders", "alias/mine")
+    create(client, "witness", "alias/mine")
+    before = keys_of(cluster, "orders")
+    key("rotate", "mine")
+    shown = client.update_table(TableName="orders", SSESpecification=under("alias/spare"))["TableDescription"]
+    after = keys_of(cluster, "orders")
+    assert (after.id, [each.number for each in after.data_keys]) == (before.id, [1, 2])
+    assert before.master != after.master == shown["SSEDescription"]["KMSMasterKeyArn"]
+    key("disable", "mine")
+    await_status(client, "witness", INACCESSIBLE)
+    for node in cluster.nodes:
+        cluster.restart(node)
+    await_items(client, "orders")
+
+
+def test_a_missing_key_is_refused_and_changes_nothing(cluster):
+    create(client := cluster.client(), "orders")
+    before = keys_of(cluster, "orders")
+    assert "NotFoundException: Alias arn:aws:kms:" in rejection(create, client, "another", "alias/none")
+    assert "does not exist" in rejection(client.update_table, TableName="orders", SSESpecification=under("none"))
+    assert (client.list_tables()["TableNames"], keys_of(cluster, "orders")) == (["orders"], before)
+
+
+def test_a_lost_key_file_is_no_disabled_key(cluster, key_file):
+    create(client := cluster.client(config=Config(retries={"total_max_attempts": 1})), "orders")
+    away = key_file.rename(key_file.with_name("away"))
+    assert "cannot be read" in eventually(lambda: status_of(cluster).encryption.problem)
+    client.put_item(TableName="orders", Item=ITEM)
+    assert described(client, "orders")["TableStatus"] == "ACTIVE"
+    with pytest.raises(ClientError, match=r"ServiceUnavailable.*The key service is unreachable"):
+        create(client, "another")
+    away.rename(key_file)
+    eventually(lambda: not status_of(cluster).encryption.problem)
+
+
+def test_a_trigger_waits_for_the_key_and_misses_nothing(cluster, key):
+    create(client := cluster.client(), "orders", "alias/mine", **STREAM)
+    seen = []
+    cluster.triggers.add("orders", lambda event, _: seen.extend(event["Records"]))
+    client.put_item(TableName="orders", Item=ITEM | {"n": {"N": "1"}})
+    eventually(lambda: seen)
+    key("disable", "mine")
+    await_status(client, "orders", INACCESSIBLE)
+    key("enable", "mine")
+    await_status(client, "orders", "ACTIVE")
+    await_items(client, "orders")
+    client.put_item(TableName="orders", Item={"id": {"S": "2"}})
+    eventually(lambda: {each["dynamodb"]["Keys"]["id"]["S"] for each in seen} == {"1", "2"})
+
+
+def test_a_temporary_key_encrypts_and_a_missing_file_is_an_error(tmp_path):
+    with Cluster(encrypt=True) as cluster:
+        cluster.reset()
+        create(cluster.client(), "orders")
+        assert keys_of(cluster, "orders") is not None
+    with pytest.raises(ValueError, match="cannot be read"):
+        Cluster(encrypt=tmp_path / "none")
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.slow
+def test_a_replicas_disabled_key_stops_only_its_region(key_file, key):
+    with Cluster(encrypt=key_file, settings=QUICK, other_regions=[OTHER]) as cluster:
+        here, there = cluster.client(), cluster.client(region=OTHER)
+        own = create(here, "orders", "alias/mine", **STREAM)["SSEDescription"]
+        replica = {"RegionName": OTHER, "KMSMasterKeyId": "alias/spare"}
+        here.update_table(TableName="orders", ReplicaUpdates=[{"Create": replica}])
+        eventually(lambda: described(here, "orders")["Replicas"][0]["ReplicaStatus"] == "ACTIVE")
+        key("disable", "spare")
+        await_status(there, "orders", INACCESSIBLE)
+        here.put_item(TableName="orders", Item={"id": {"S": "2"}})
+        key("enable", "spare")
+        await_items(there, "orders", 2)
+
+        there.update_time_to_live(TableName="orders", TimeToLiveSpecification={"Enabled": True, "AttributeName": "t"})
+        eventually(lambda: "AttributeName" in here.describe_time_to_live(TableName="orders")["TimeToLiveDescription"])
+        assert described(here, "orders")["SSEDescription"] == own
+
+        here.update_table(TableName="orders", ReplicaUpdates=[{"Update": replica | {"KMSMasterKeyId": "alias/mine"}}])
+        eventually(lambda: described(there, "orders")["SSEDescription"]["KMSMasterKeyArn"].endswith("alias/mine"))
+        key("disable", "mine")
+        await_status(there, "orders", INACCESSIBLE)

@@ -1,0 +1,94 @@
+"""`trizone up --encrypt` and its key file."""
+
+import json
+from pathlib import Path
+
+import boto3
+import pytest
+
+from tests.integration.encryption.tables import INACCESSIBLE, await_items, await_status, create, described
+from tests.support.launching import eventually, finished, running
+from trizone.__main__ import main
+from trizone.errors import CommandError
+from trizone.launcher.launcher import found_or_founded
+from trizone.launcher.options import UpOptions
+from trizone.local.data_directory import REGIONS_FILE, DataDirectory
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "home"))
+
+
+def found(data, **options):
+    data.mkdir(parents=True, exist_ok=True)
+    return found_or_founded(DataDirectory(data), UpOptions(data, **options))
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def connect(up):
+    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+    return boto3.client("dynamodb", endpoint_url=up.endpoint(), region_name="us-east-1", **keys)
+
+
+def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):
+    first = found(data := tmp_path / "data", encrypt=True)
+    assert found(data) == first
+    moved, other = Path(first.encryption_key_file).rename(tmp_path / "moved"), tmp_path / "other"
+    main(["key", "create", "--file", str(other)])
+    before = files(tmp_path)
+    for options, problem in [
+        ({}, "is missing"),
+        ({"encrypt": True, "nodes_per_zone": 2}, "is missing"),
+        ({"encryption_key_file": tmp_path / "new"}, "is missing"),
+        ({"encryption_key_file": other}, "is not the key file of the cluster"),
+        ({"settings": {"kms_endpoint": "http://127.0.0.1:1"}}, "cannot use kms_endpoint"),
+    ]:
+        with pytest.raises(CommandError, match=problem):
+            found(data, **options)
+    assert files(tmp_path) == before
+    assert found(data, encryption_key_file=moved) == found(data)
+
+
+def test_the_key_file_is_not_put_where_it_is_stolen_or_lost_with_the_data(tmp_path):
+    with pytest.raises(CommandError, match="must not lie in the data directory"):
+        found(tmp_path, encryption_key_file=tmp_path / "keys")
+    with pytest.raises(CommandError, match="lost with it"):
+        found(tmp_path, encrypt=True, container=True)
+    assert not files(tmp_path)
+
+
+def test_regions_share_a_key_file(tmp_path):
+    (data := tmp_path / "data").mkdir()
+    (data / REGIONS_FILE).write_text("{}")
+    assert len({found(data / name, encrypt=True).encryption_key_file for name in ("a", "b")}) == 1
+    assert main(["key", "create", "mine", "--data", str(data)]) == 0
+
+
+@pytest.mark.slow
+def test_an_existing_cluster_is_encrypted_and_a_made_up_key_locks_nothing(tmp_path):
+    place = ("--data", str(tmp_path / "data"))
+    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576", "--set", "key_check_interval=0.1")
+    with running(*options) as up:
+        before = create(connect(up), "orders", "made-up")["SSEDescription"]
+    with running(*options, "--encrypt") as up:
+        client = connect(up)
+        up.line_with("all data and backups are lost")
+        eventually(lambda: json.loads(finished("tables", "--json", *place).stdout)[0]["encryption"] == "on", 60)
+        await_items(client, "orders")
+        assert described(client, "orders")["SSEDescription"] == before
+        assert main(["key", "create", "mine", *place]) == 0
+        create(client, "secrets", "alias/mine")
+        assert main(["key", "disable", "mine", *place]) == 0
+        await_status(client, "secrets", INACCESSIBLE)
+        assert "secrets is locked" in finished("status", *place).stdout
+
+    settings = tmp_path / "data" / "config" / "auto-admin.toml"
+    main(["key", "create", "--file", str(tmp_path / "other")])
+    for value, problem in (("", "need the setting encryption_key_file"), (tmp_path / "other", "lacks the key")):
+        (tmp_path / "more.toml").write_text(f'encryption_key_file = "{value}"')
+        ended = finished("autoadmin", "--config", str(settings), "--config", str(tmp_path / "more.toml"))
+        assert (ended.returncode, problem in ended.stderr) == (2, True), ended.stderr
