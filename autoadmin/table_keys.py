@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -60,23 +61,19 @@ class TableKeyControl:
 
     async def check_start(self) -> None:
         """Raises SettingsError if the settings name another key service or key file than the tables need."""
-        configured = service_setting(self._settings)
-        for keys in (table.encryption for table in _owners(self._control.topology) if table.encryption):
-            if keys.service and keys.service != configured:
-                raise SettingsError(f"This cluster's tables are encrypted, and need the setting {keys.service}.")
-            if self._ring is not None and self._settings.encryption_key_file:
-                try:
-                    with suppress(KeyRefusedError):
-                        await self._ring.service.unwrap(keys.master, keys.data_keys[-1].wrapped, keys.context)
-                except KeyUnreachableError as error:
-                    raise SettingsError(str(error)) from None
+        try:
+            for keys in _all_keys(self._control.topology):
+                await self._check_service(keys)
+        except KeyUnreachableError as error:
+            raise SettingsError(str(error)) from None
 
     async def for_new_table(self, wanted: Table, *, inherits_key: bool) -> Table:
         """The table with fresh keys, whatever keys it came with. Raises ApiError."""
         table = replace(wanted, encryption=None, key_refusal=None)
-        if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
-            return table
         try:
+            await self._check_like_others()
+            if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+                return table
             if inherits_key:
                 return replace(table, encryption=await self._wrapped(table, await self._inherited(table)))
             return await self._with_chosen_key(table)
@@ -85,9 +82,10 @@ class TableKeyControl:
 
     async def for_other_key(self, table: Table, key: str) -> Table | None:
         """The table under a key that a client chose; None if there is no key service. Raises ApiError."""
-        if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
-            return None
         try:
+            await self._check_like_others()
+            if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+                return None
             return await self._with_chosen_key(replace(table, sse_key=key))
         except (KeyRefusedError, KeyUnreachableError) as error:
             raise _api_error(error) from None
@@ -109,6 +107,18 @@ class TableKeyControl:
             elif self._control.topology.enabled(Feature.ENCRYPTION):
                 await self._commit(self._new_states(ring))
                 await self._commit(await self._new_keys())
+
+    async def _check_like_others(self) -> None:
+        """A member that started without the catalog could not check its settings. Raises KeyUnreachableError."""
+        if (keys := next(_all_keys(self._control.topology), None)) is not None:
+            await self._check_service(keys)
+
+    async def _check_service(self, keys: TableKeys) -> None:
+        if keys.service and keys.service != service_setting(self._settings):
+            raise KeyUnreachableError(f"This cluster's tables are encrypted, and need the setting {keys.service}.")
+        if self._ring is not None and self._settings.encryption_key_file:
+            with suppress(KeyRefusedError):
+                await self._ring.service.unwrap(keys.master, keys.data_keys[-1].wrapped, keys.context)
 
     async def _commit(self, changes: list[KeyChange]) -> None:
         if changes and not self._adoption.needed:
@@ -139,6 +149,7 @@ class TableKeyControl:
         ready = sorted((each for each in due if self._retry_at[each.id] <= now), key=lambda t: self._retry_at[t.id])
         for table in ready[:TABLES_PER_ROUND]:
             try:
+                await self._check_like_others()
                 try:
                     choice = await self._inherited(table)
                 except KeyRefusedError:
@@ -197,6 +208,10 @@ class TableKeyControl:
 
 def _owners(topology: Topology) -> list[Table]:
     return [record.table for record in topology.tables.values() if not record.table.index_of]
+
+
+def _all_keys(topology: Topology) -> Iterator[TableKeys]:
+    return filter(None, (record.table.encryption for record in topology.tables.values()))
 
 
 def _needs_keys(table: Table) -> bool:

@@ -130,6 +130,9 @@ def _optional(table: Table, arn: str) -> dict[str, Any]:
         shown |= parts.on_demand_throughput(table.on_demand_read, table.on_demand_write)
     if table.sse_key:
         shown["SSEDescription"] = {"Status": "ENABLED", "SSEType": "KMS", "KMSMasterKeyArn": table.sse_key}
+        if (keys := table.encryption) and table.region in table.replica_keys:  # auto-admin resolves this key later
+            is_settled = keys.chosen == table.sse_key
+            shown["SSEDescription"] |= {"KMSMasterKeyArn": keys.master} if is_settled else {"Status": "UPDATING"}
     if table.stream is not None:
         shown["StreamSpecification"] = {"StreamEnabled": True, "StreamViewType": table.stream.view}
     if table.streams:  # the latest one is named as long as it can be read, enabled or not

@@ -78,3 +78,5 @@ def test_a_made_up_key_stays_readable_when_the_endpoint_is_set(kms, tmp_path):
         eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, 60)
         await_items(client, "orders")
         assert described(client, "orders")["SSEDescription"] == before
+    ended = finished("up", *options, timeout=60)
+    assert (ended.returncode != 0, "need the setting kms_endpoint" in ended.stderr) == (True, True), ended.stderr

@@ -23,11 +23,9 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
     if not (options.encrypt or named or cluster.encryption_key):
         return cluster
     if options.settings.get("kms_endpoint"):
-        if cluster.encryption_key:
-            raise CommandError(f"The cluster in {directory} is encrypted with a key file, and cannot use kms_endpoint.")
         if named:
             raise CommandError("Set either encryption_key_file or kms_endpoint.")
-        return cluster
+        return cluster  # auto-admin knows which service the tables need
     root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
     path = Path(named or cluster.encryption_key_file or _default_path(root, cluster, options)).absolute()
     if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(root)):

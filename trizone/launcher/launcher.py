@@ -163,7 +163,8 @@ class Launcher:
             self._host,
         )
         settings = {"faults": "on" if ipaddress.ip_address(self._host).is_loopback else "off", **options.settings}
-        self._encryption_key_file = settings[SETTING] = cluster.encryption_key_file
+        settings[SETTING] = "" if settings.get("kms_endpoint") else cluster.encryption_key_file
+        self._encryption_key_file = settings[SETTING]
         if options.ephemeral:
             settings["ephemeral"] = "true"
         self._enforces = settings.get("auth", self._access.auth) == "enforce"

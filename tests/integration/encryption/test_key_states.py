@@ -152,6 +152,15 @@ def test_a_lost_key_file_is_no_disabled_key(cluster, key_file):
     eventually(lambda: not status_of(cluster).encryption.problem)
 
 
+def test_a_wrong_key_file_gives_no_table_its_keys(cluster, key_file, tmp_path):
+    create(client := cluster.client(config=Config(retries={"total_max_attempts": 1})), "orders")
+    main(["key", "create", "--file", str(tmp_path / "other")])
+    (tmp_path / "other").replace(key_file)
+    with pytest.raises(ClientError, match=r"ServiceUnavailable.*lacks the key"):
+        create(client, "another")
+    assert client.list_tables()["TableNames"] == ["orders"]
+
+
 def test_a_trigger_waits_for_the_key_and_misses_nothing(cluster, key):
     create(client := cluster.client(), "orders", "alias/mine", **STREAM)
     seen = []
@@ -196,6 +205,7 @@ def test_a_replicas_disabled_key_stops_only_its_region(key_file, key):
         assert described(here, "orders")["SSEDescription"] == own
 
         here.update_table(TableName="orders", ReplicaUpdates=[{"Update": replica | {"KMSMasterKeyId": "alias/mine"}}])
-        eventually(lambda: described(there, "orders")["SSEDescription"]["KMSMasterKeyArn"].endswith("alias/mine"))
+        resolved = own["KMSMasterKeyArn"].replace(cluster.region, OTHER)
+        eventually(lambda: described(there, "orders")["SSEDescription"]["KMSMasterKeyArn"] == resolved)
         key("disable", "mine")
         await_status(there, "orders", INACCESSIBLE)

@@ -45,7 +45,6 @@ def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):
         ({"encrypt": True, "nodes_per_zone": 2}, "is missing"),
         ({"encryption_key_file": tmp_path / "new"}, "is missing"),
         ({"encryption_key_file": other}, "is not the key file of the cluster"),
-        ({"settings": {"kms_endpoint": "http://127.0.0.1:1"}}, "cannot use kms_endpoint"),
     ]:
         with pytest.raises(CommandError, match=problem):
             found(data, **options)
