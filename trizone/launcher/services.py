@@ -17,6 +17,7 @@ from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.splits import SplitDetail
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
 from trizone.cluster.ids import cluster_id, zones_of
@@ -271,6 +272,8 @@ class Services:
             **self.node_settings,
         )
         disk, faults = UnsyncedDisk(), FaultAgent(settings, self._transport(stack))
+        if (ring := key_ring_of(settings, self._clock, self._random)) is not None:
+            stack.push_async_callback(ring.close)
         seams = Seams(
             clock=self._clock,
             disk=disk,
@@ -279,6 +282,7 @@ class Services:
             random=self._random,
             log_executor=InlineExecutor(),
             executor=self._executor(stack, zone),
+            ring=ring,
         )
         node = StorageNode(settings, seams)
         await node.start()
