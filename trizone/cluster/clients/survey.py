@@ -86,7 +86,12 @@ def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogU
 
 def _member_only(reply: admin_pb2.StatusReply) -> bytes:
     return admin_pb2.StatusReply(
-        routers=reply.routers, pid=reply.pid, member=reply.member, loads=reply.loads, archive=reply.archive
+        routers=reply.routers,
+        pid=reply.pid,
+        member=reply.member,
+        loads=reply.loads,
+        archive=reply.archive,
+        key_problem=reply.key_problem,
     ).SerializeToString()
 
 
