@@ -69,7 +69,7 @@ def test_unusable_keys_are_refused(kms, cluster):
 
 def test_a_made_up_key_stays_readable_when_the_endpoint_is_set(kms, tmp_path):
     place = ("--data", str(tmp_path / "data"))
-    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576")
+    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576", "--set", "log_keep_seconds=0.1")
     with running(*options) as up:
         client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
         before = create(client, "orders", "no-such-key")["SSEDescription"]

@@ -70,7 +70,17 @@ def test_regions_share_a_key_file(tmp_path):
 @pytest.mark.slow
 def test_an_existing_cluster_is_encrypted_and_a_made_up_key_locks_nothing(tmp_path):
     place = ("--data", str(tmp_path / "data"))
-    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576", "--set", "key_check_interval=0.1")
+    options = (
+        *place,
+        "--port",
+        "0",
+        "--set",
+        "log_segment_bytes=1048576",
+        "--set",
+        "log_keep_seconds=0.1",
+        "--set",
+        "key_check_interval=0.1",
+    )
     with running(*options) as up:
         before = create(connect(up), "orders", "made-up")["SSEDescription"]
     with running(*options, "--encrypt") as up:
