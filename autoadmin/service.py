@@ -185,6 +185,7 @@ class AutoAdmin:
             await asyncio.wait([leading])
             if leading.cancelled():
                 await self.run()
+            await self.keys.check_start()  # again, since the saved catalog lags behind the log
 
     async def run(self) -> None:
         """Block until `stop`. Raises the error of an essential task."""
