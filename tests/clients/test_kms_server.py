@@ -5,7 +5,7 @@ import pytest
 
 from tests.clients.environments import INSTALL_SECONDS_MAX, NotHereError
 from tests.clients.servers import moto
-from tests.integration.encryption.tables import (
+from tests.support.encrypted_tables import (
     INACCESSIBLE,
     ITEM,
     QUICK,

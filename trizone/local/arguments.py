@@ -17,7 +17,7 @@ SHARED_OPTIONS = (
     *("--stack", "--stage", "--parameter"),
 )
 """Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
-FIRST_OPTIONS = ("--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
+FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
 """The first release let one letter stand for each, so they win over later options."""
 
 

@@ -4,7 +4,7 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from tests.integration.encryption.tables import (
+from tests.support.encrypted_tables import (
     INACCESSIBLE,
     ITEM,
     QUICK,

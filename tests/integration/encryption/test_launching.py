@@ -6,7 +6,7 @@ from pathlib import Path
 import boto3
 import pytest
 
-from tests.integration.encryption.tables import INACCESSIBLE, await_items, await_status, create, described
+from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_status, create, described
 from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main
 from trizone.errors import CommandError
