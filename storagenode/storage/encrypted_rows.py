@@ -107,18 +107,17 @@ class ReplicaKeys:
             return UNREADABLE
 
     def decrypt_all(
-        self, rows: Generator[tuple[bytes, bytes], None, None], prefix: bytes = b""
+        self, rows: Generator[tuple[bytes, bytes], None, None]
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """The same for rows whose keys lack `prefix`. A scan that has begun keeps its cipher."""
+        """The same for many rows. A scan that has begun keeps its cipher."""
         cipher = self.cipher
         with closing(rows):
             for key, value in rows:
-                whole = prefix + key
-                if whole[0] not in ENCRYPTED_KINDS:
+                if key[0] not in ENCRYPTED_KINDS:
                     yield key, value
                     continue
                 try:
-                    plain = (cipher or self.require()).open(value, whole)
+                    plain = (cipher or self.require()).open(value, key)
                 except EnvelopeError:
                     plain = UNREADABLE
                 yield key, plain

@@ -17,7 +17,7 @@ import lmdb
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import UNREADABLE, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
@@ -88,8 +88,10 @@ class LmdbStore:
         low, high = layout.row_range(start, end, index)
         skipped = len(layout.row_prefix(index))
         walk = _downwards if reverse else _upwards
-        rows = self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
-        return self.keys.decrypt_all(rows, low[:skipped]) if self.encrypted else rows
+        if self.encrypted:
+            opened, prefix = self.keys.require().open_rows, low[:skipped]
+            return self._environment.scan(lambda cursor: opened(walk(cursor, low, high, skipped), prefix, UNREADABLE))
+        return self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""

@@ -10,7 +10,7 @@ nonces per key, so each cipher draws a salt of its own, and a new one after `USE
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping
+from collections.abc import Generator, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from trizone.cluster.runtime.random_source import RandomSource
@@ -72,6 +72,24 @@ class TableCipher:
             return subkey.decrypt(sealed[_HEAD_END:_NONCE_END], sealed[_NONCE_END:], associated)
         except self._invalid:
             raise EnvelopeError("encrypted data is damaged, or was encrypted with another key") from None
+
+    def open_rows(
+        self, rows: Iterable[tuple[bytes, bytes]], prefix: bytes, unreadable: bytes
+    ) -> Generator[tuple[bytes, bytes], None, None]:
+        """As `open` for each (key, envelope), in less time. The associated data is `prefix` and the key.
+
+        `unreadable` stands for the value of a row that cannot be opened.
+        """
+        head = decrypt = None
+        for key, sealed in rows:
+            try:
+                if decrypt is None or sealed[:_HEAD_END] != head:
+                    found = sealed[:_HEAD_END]
+                    head, decrypt = found, (self._subkeys.get(found) or self._derive(found)).decrypt
+                plain = decrypt(sealed[_HEAD_END:_NONCE_END], sealed[_NONCE_END:], prefix + key)
+            except (EnvelopeError, *self._invalid):
+                plain = unreadable
+            yield key, plain
 
     def _draw_salt(self) -> None:
         head = next(reversed(self._keys)) + self._random_bytes(_SALT_BYTES)

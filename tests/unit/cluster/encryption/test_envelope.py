@@ -59,3 +59,10 @@ def test_nonces_never_repeat_and_salts_are_renewed(monkeypatch: pytest.MonkeyPat
 def test_unusable_keys_are_refused(keys: tuple[bytes, ...]) -> None:
     with pytest.raises(ValueError, match="data key"):
         cipher(*keys)
+
+
+def test_rows_of_several_salts_are_opened_past_damaged_ones() -> None:
+    old, new = cipher(FIRST), cipher(FIRST, SECOND)
+    rows = [(b"a", b""), (b"b", old.seal(b"1", b"-b")), (b"c", new.seal(b"2", b"-c")), (b"d", new.seal(b"3", b"-c"))]
+    rows += [(b"e", b"\xe1\x09" + bytes(50)), (b"f", new.seal(b"4", b"-f")), (b"g", old.seal(b"5", b"-g"))]
+    assert [plain for _, plain in new.open_rows(rows, b"-", b"?")] == [b"?", b"1", b"2", b"?", b"?", b"4", b"5"]
