@@ -58,11 +58,13 @@ class Region:
     port: int = 0
     succeeded: int = 0
     writes: dict[str, list[Write]] = field(default_factory=dict)
+    names: tuple[str, ...] = REGIONS
+    options: tuple[str, ...] = ()
 
     async def start(self) -> None:
         """Start it and wait until it serves."""
-        options = ("--regions", ",".join(REGIONS), "--only", self.name, "--port", "0", "--data", str(self.data))
-        self.up = Up(*options)
+        options = ("--regions", ",".join(self.names), "--only", self.name, "--port", "0", "--data", str(self.data))
+        self.up = Up(*options, *self.options)
         endpoint = await asyncio.to_thread(self.up.endpoint)
         self.port = int(endpoint.rpartition(":")[2])
 

@@ -68,6 +68,11 @@ class _Answer:
     body: bytes
 
 
+def _decoded(answer: _Answer) -> tuple[str, dict[str, Any]]:
+    result: dict[str, Any] = json.loads(answer.body)
+    return "" if answer.status == 200 else str(result["__type"]).rpartition("#")[2], result
+
+
 class HttpClient:
     """One client, one request at a time. `port` may be shared by several routers: each connection gets one of them."""
 
@@ -109,11 +114,19 @@ class HttpClient:
                 causes.append(f"{type(error).__name__} {error}")
                 continue
             if answer.status not in RETRYABLE:
-                result: dict[str, Any] = json.loads(answer.body)
-                error_type = "" if answer.status == 200 else str(result["__type"]).rpartition("#")[2]
-                return Outcome(error_type, result, tuple(causes), last_sent)
+                return Outcome(*_decoded(answer), tuple(causes), last_sent)
             causes.append(f"{answer.status} {answer.body[:200].decode('latin-1')}")
         return Outcome(None, {}, tuple(causes), last_sent)
+
+    async def send_once(self, operation: str, body: dict[str, Any]) -> tuple[str, dict[str, Any]] | None:
+        """The error's type ("" for success) and the body of a single attempt; None if there was no answer."""
+        content = json.dumps(body).encode()
+        try:
+            answer = await asyncio.wait_for(self._attempt(self._head(operation, len(content)) + content), TIMEOUT_S)
+        except (OSError, EOFError, TimeoutError):
+            await self.close()
+            return None
+        return _decoded(answer)
 
     def _head(self, operation: str, length: int) -> bytes:
         invocation = UUID(int=self._random.getrandbits(128), version=4)
