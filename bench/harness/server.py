@@ -50,6 +50,8 @@ def running_cluster(
             endpoint = line.removeprefix(READY).split()[0]
             if "--ephemeral" in arguments:
                 data = find_directory(HOST, urlsplit(endpoint).port or 0) or data
+            elif "--only" in arguments:
+                data /= arguments[arguments.index("--only") + 1]
             run = json.loads((data / "run.json").read_text())
             yield endpoint, [process["pid"] for process in run["processes"]]
         finally:
