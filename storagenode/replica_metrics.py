@@ -36,6 +36,11 @@ _OF_A_REPLICA: Final[tuple[tuple[str, str, Callable[[HostedReplica], float]], ..
 _OF_A_TABLE: Final[tuple[tuple[str, str, Callable[[Usage], float]], ...]] = (
     ("consumed_read_capacity_units", "Read capacity units consumed.", lambda usage: usage.reads.consumed),
     ("consumed_write_capacity_units", "Write capacity units consumed.", lambda usage: usage.writes.consumed),
+    (
+        "replicated_write_units",
+        "Of those, the units of a global table's replica.",
+        lambda usage: usage.replicated_writes,
+    ),
     ("returned_items", "Items that Query and Scan returned.", lambda usage: usage.returned_items),
     (
         "conditional_check_failed",

@@ -370,6 +370,32 @@ spec:
           annotations:
             summary: "{{ $labels.receiving_region }} takes no changes of {{ $labels.table }}: clocks differ by more than a minute"
             runbook_url: docs/using/troubleshooting.md#trizoneregionclockahead
+        # A standby replicator reports no leader, so this also fires if no replicator runs the journal.
+        - alert: TrizoneStrongTableUnavailable
+          expr: >-
+            max by (region, table) (trizone_journal_has_leader) == 0
+            or max by (region, table) (trizone_journal_trouble) > 0
+          for: 2m
+          labels: { severity: page }
+          annotations:
+            summary: "{{ $labels.region }} cannot serve or vote for the strong table {{ $labels.table }}"
+            runbook_url: docs/using/troubleshooting.md#trizonestrongtableunavailable
+        - alert: TrizoneStrongTableRegionSilent
+          expr: max by (table) (trizone_journal_silent_regions) > 0
+          for: 5m
+          labels: { severity: ticket }
+          annotations:
+            summary: "A region of {{ $labels.table }} does not answer: the loss of another would stop the table"
+            runbook_url: docs/using/troubleshooting.md#trizonestrongtableregionsilent
+        - alert: TrizoneJournalGrows
+          expr: >-
+            max by (region, table) (trizone_journal_kept_entries) > 1000
+            and max by (region, table) (delta(trizone_journal_kept_entries[10m])) > 0
+          for: 15m
+          labels: { severity: ticket }
+          annotations:
+            summary: "The journal of {{ $labels.table }} keeps growing in {{ $labels.region }}"
+            runbook_url: docs/using/troubleshooting.md#trizonejournalgrows
 
     - name: trizone-triggers
       rules:

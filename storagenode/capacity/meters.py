@@ -12,6 +12,7 @@ from trizone.cluster.catalog.throttling import DEFAULT_POLICY, policy_of
 from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.throttle_wire import failure_of
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.regions import PRESENT
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle
 from trizone.dynamo.throughput_limits import Limit
@@ -73,6 +74,9 @@ class Meters:
         self._topology, self._policy, self._limits = topology, policy_of(topology), {}
         for record in topology.tables.values():
             table = record.table
+            if table.region and not table.index_of:
+                others = (each for each in table.replicas if each.region != table.region)
+                self.usages[table.id].set_replicated(any(each.state in PRESENT for each in others))
             if table.index_of or not self._policy.applies_to(table):
                 continue
             ids, known = (table.id, *(index.table for index in table.global_indexes)), before.get(table.id)

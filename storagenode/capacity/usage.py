@@ -29,6 +29,19 @@ class Usage:
     conditional_check_failed: int = 0
     transaction_conflicts: int = 0
     items_expired: int = 0
+    is_replicated: bool = False
+    _replicated_before: float = 0.0
+    _consumed_before: float = 0.0
+
+    @property
+    def replicated_writes(self) -> float:
+        """The write units consumed while the table had a replica in another region."""
+        return self._replicated_before + (self.writes.consumed - self._consumed_before) * self.is_replicated
+
+    def set_replicated(self, is_replicated: bool) -> None:
+        """Say whether write units count as replicated from now on."""
+        self._replicated_before, self._consumed_before = self.replicated_writes, self.writes.consumed
+        self.is_replicated = is_replicated
 
     def of(self, direction: Direction) -> Units:
         """The reads or the writes."""

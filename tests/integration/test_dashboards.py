@@ -1,4 +1,4 @@
-"""Every expression of every dashboard gives data, asked of a Prometheus that scrapes two regions under load."""
+"""Every expression of every dashboard gives data, asked of a Prometheus that scrapes three regions under load."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.faults.programs import create_table
 from tests.integration.monitoring import (
     PROMETHEUS,
     TABLE,
@@ -30,7 +31,7 @@ from trizone.faults import Faults
 ROOT = Path(__file__).parents[2]
 DASHBOARDS = sorted((ROOT / "deploy" / "grafana" / "dashboards").glob("*.json"))
 WAIT_S = 90.0
-EAST, WEST = "us-east-1", "eu-west-1"
+EAST, WEST, THIRD = REGIONS = ("us-east-1", "eu-west-1", "us-west-2")
 
 
 def metrics_named_in_the_docs() -> set[str]:
@@ -44,7 +45,7 @@ def metrics_named_in_the_docs() -> set[str]:
 @pytest.mark.timeout(240)
 def test_every_panel_has_data(tmp_path: Path) -> None:
     data = tmp_path / "cluster"
-    options = ("--port", "0", "--data", str(data), "--regions", f"{EAST},{WEST}", "--throttling", "dynamodb")
+    options = ("--port", "0", "--data", str(data), "--regions", ",".join(REGIONS), "--throttling", "dynamodb")
     with InvokeServer() as server, running(*options, "--set", f"lambda_endpoint={server.url}") as up:
         client = client_of(up.endpoint())
         make_table(client)
@@ -57,6 +58,8 @@ def test_every_panel_has_data(tmp_path: Path) -> None:
         with pytest.raises(client.exceptions.TransactionConflictException):
             client.delete_item(TableName=TABLE, Key={"pk": {"S": "a"}})
         client.update_table(TableName=TABLE, ReplicaUpdates=[{"Create": {"RegionName": WEST}}])
+        strong = {"MultiRegionConsistency": "STRONG", "GlobalTableWitnessUpdates": [{"Create": {"RegionName": THIRD}}]}
+        client.update_table(TableName=create_table(client), ReplicaUpdates=[{"Create": {"RegionName": WEST}}], **strong)
         with scraping(tmp_path, targets_of(data / EAST, data / WEST)) as prometheus, load(client):
             missing = expressions_of(DASHBOARDS)
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from tools.dashboards.model import Board, Panel, Query
 
 _LINK = "{{table}} to {{receiving_region}}"
+_JOURNAL = "{{table}} in {{region}}"
 
 REGIONS = Board(
     "trizone-regions",
     "Trizone: global tables",
-    "What each region has yet to get.",
+    "What each region has yet to get, and the journals of strong tables.",
     (
         (
             "Links",
@@ -61,6 +62,66 @@ REGIONS = Board(
                         ),
                     ),
                     good_below=1,
+                ),
+            ),
+        ),
+        (
+            "Strong tables",
+            (
+                Panel(
+                    "Has a leader",
+                    "0 while a region serves no writes or consistent reads.",
+                    (Query("max by (region, table) (trizone_journal_has_leader)", _JOURNAL),),
+                ),
+                Panel(
+                    "Trouble",
+                    "1 while a region does not vote, apply or take writes.",
+                    (Query("max by (region, table) (trizone_journal_trouble)", _JOURNAL),),
+                ),
+                Panel(
+                    "Silent regions",
+                    "As the leader sees them.",
+                    (Query("max by (region, table) (trizone_journal_silent_regions)", _JOURNAL),),
+                ),
+                Panel(
+                    "Kept entries",
+                    "They grow while a region does not apply them.",
+                    (Query("max by (region, table) (trizone_journal_kept_entries)", _JOURNAL),),
+                ),
+                Panel(
+                    "Unapplied entries",
+                    "Committed, and not in the table yet.",
+                    (Query("max by (region, table) (trizone_journal_unapplied_entries)", _JOURNAL),),
+                ),
+                Panel(
+                    "Writes",
+                    "Per second, by the region that received them.",
+                    (Query("sum by (region, table) (rate(trizone_journal_writes_total[$__rate_interval]))", _JOURNAL),),
+                ),
+                Panel(
+                    "Write conflicts",
+                    "Per second (ReplicatedWriteConflictException).",
+                    (
+                        Query(
+                            "sum by (region, table) (rate(trizone_journal_conflicts_total[$__rate_interval]))", _JOURNAL
+                        ),
+                    ),
+                ),
+            ),
+        ),
+        (
+            "Cost",
+            (
+                Panel(
+                    "Replicated write units",
+                    "Per second, over all replicas that are scraped.",
+                    (
+                        Query(
+                            "sum by (table)"
+                            " (rate(trizone_storagenode_table_replicated_write_units_total[$__rate_interval])) > 0",
+                            "{{table}}",
+                        ),
+                    ),
                 ),
             ),
         ),

@@ -11,6 +11,7 @@ from typing import Final
 from trizone.cli.table_files.schema import schema_of
 from trizone.client.cluster_client import ClusterClient
 from trizone.client.mappings import MappingClient
+from trizone.client.replicators import links_through
 from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys
@@ -78,11 +79,24 @@ class ConsoleSession:
             request["DeletionProtectionEnabled"] = True
         recovers = recovery.get("PointInTimeRecoveryStatus") == "ENABLED"
         definition = with_regions(TableDefinition(request, schema.ttl_attribute, recovers), described)
-        return TableDetails(definition, described, ttl, recovery)
+        return TableDetails(definition, described, ttl, recovery, self._journal(name) if definition.is_strong else "")
 
     def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
         """Of the table and its global indexes. Raises ClientError."""
         return self._client.hot_keys(name)
+
+    def _journal(self, name: str) -> str:
+        """The health of a strong table; empty if this user may not ask the replicators."""
+        try:
+            (reply,) = links_through(self._client).values()
+        except ClientError:
+            return ""
+        journal = next((each for each in (reply.journals if reply else ()) if each.table == name), None)
+        if journal is None or journal.standby:
+            return "No replicator runs it"
+        leader = f"Led by {journal.leader}" if journal.leader else "No leader"
+        silent = [f"{region} does not answer" for region in journal.silent]
+        return "; ".join(filter(None, (leader, journal.trouble, *silent)))
 
     def _optional(self, operation: str, **request: str) -> Json:
         """Empty if a policy denies it, or the table is not active yet."""

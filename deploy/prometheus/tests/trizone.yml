@@ -789,6 +789,75 @@ tests:
       - eval_time: 10m
         alertname: TrizoneRegionClockAhead
         exp_alerts: []
+  - name: TrizoneStrongTableUnavailable fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_has_leader{instance="a",region="eu-west-1",table="accounts"}', values: "0x40" }
+      - { series: 'trizone_journal_has_leader{instance="a",region="eu-west-1",table="locks"}', values: "1x40" }
+      - { series: 'trizone_journal_trouble{instance="a",region="eu-west-1",table="locks"}', values: "1x40" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneStrongTableUnavailable
+        exp_alerts:
+          - exp_labels: { severity: page, region: "eu-west-1", table: "accounts" }
+            exp_annotations:
+              summary: "eu-west-1 cannot serve or vote for the strong table accounts"
+              runbook_url: docs/using/troubleshooting.md#trizonestrongtableunavailable
+          - exp_labels: { severity: page, region: "eu-west-1", table: "locks" }
+            exp_annotations:
+              summary: "eu-west-1 cannot serve or vote for the strong table locks"
+              runbook_url: docs/using/troubleshooting.md#trizonestrongtableunavailable
+  - name: TrizoneStrongTableUnavailable stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_has_leader{instance="a",region="eu-west-1",table="accounts"}', values: "1x28 0 0 1x10" }
+      - { series: 'trizone_journal_has_leader{instance="standby",region="eu-west-1",table="accounts"}', values: "0x40" }
+      - { series: 'trizone_journal_trouble{instance="a",region="eu-west-1",table="accounts"}', values: "0x40" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneStrongTableUnavailable
+        exp_alerts: []
+  - name: TrizoneStrongTableRegionSilent fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_silent_regions{instance="a",region="eu-west-1",table="accounts"}', values: "1x40" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneStrongTableRegionSilent
+        exp_alerts:
+          - exp_labels: { severity: ticket, table: "accounts" }
+            exp_annotations:
+              summary: "A region of accounts does not answer: the loss of another would stop the table"
+              runbook_url: docs/using/troubleshooting.md#trizonestrongtableregionsilent
+  - name: TrizoneStrongTableRegionSilent stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_silent_regions{instance="a",region="eu-west-1",table="accounts"}', values: "0x27 1x3 0x10" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneStrongTableRegionSilent
+        exp_alerts: []
+  - name: TrizoneJournalGrows fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_kept_entries{instance="a",region="eu-west-1",table="accounts"}', values: "0+600x40" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneJournalGrows
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: "eu-west-1", table: "accounts" }
+            exp_annotations:
+              summary: "The journal of accounts keeps growing in eu-west-1"
+              runbook_url: docs/using/troubleshooting.md#trizonejournalgrows
+  - name: TrizoneJournalGrows stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_journal_kept_entries{instance="a",region="eu-west-1",table="accounts"}', values: "50000-1000x40" }
+      - { series: 'trizone_journal_kept_entries{instance="a",region="eu-west-1",table="locks"}', values: "0+5x40" }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TrizoneJournalGrows
+        exp_alerts: []
   - name: TrizoneTriggerLag fires
     interval: 1m
     input_series:

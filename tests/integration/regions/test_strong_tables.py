@@ -3,6 +3,7 @@
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 
 import pytest
@@ -25,6 +26,9 @@ from tests.integration.faults.programs import (
 from tests.integration.regions.linked import Regions
 from tests.support.launching import eventually
 from trizone import Cluster
+from trizone.client.target import parse_endpoint
+from trizone.console.session import ConsoleSession
+from trizone.storagenode.replica_metrics import table_metrics
 
 pytestmark = pytest.mark.slow
 HERE, THERE, THIRD = REGIONS = ("us-east-1", "us-east-2", "us-west-2")
@@ -288,6 +292,14 @@ def test_a_region_that_is_cut_off_serves_only_eventual_reads_and_catches_up(clus
     assert ids(here, table) == ids(there, table) == "ab"
 
 
+def test_the_console_shows_the_leader_and_a_silent_region(cluster, clients):
+    table = strong_table(clients, has_witness=True)
+    with closing(ConsoleSession(parse_endpoint(cluster.endpoint), HERE)) as session:
+        eventually(lambda: session.details(table).facts()["Journal"] == f"Led by {HERE}")
+        with cluster.faults_in(THIRD).cut_region():
+            eventually(lambda: session.details(table).journal == f"Led by {HERE}; {THIRD} does not answer")
+
+
 def test_a_creation_that_waits_for_a_region_can_be_given_up(cluster, clients):
     table = create_table(here := clients[0])
     with cluster.faults_in(THIRD).cut_region():
@@ -325,6 +337,10 @@ def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
         ]
         return sum(usage.writes.consumed for topology, (id_, usage) in usages if topology.table(id_).name == table)
 
+    def replicated(region):
+        families = [each for node in linked.clusters[region].nodes for each in table_metrics(node)]
+        return sum(each.value for family in families for each in family.samples if "replicated_write" in each.name)
+
     here, there, _ = clients = [linked.client(region) for region in REGIONS]
     if mode == "STRONG":
         table = strong_table(clients, has_witness=True)
@@ -335,3 +351,8 @@ def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
     reply = here.put_item(TableName=table, Item=item, ReturnConsumedCapacity="TOTAL")
     eventually(lambda: get(there, table))
     assert (reply["ConsumedCapacity"]["CapacityUnits"], *map(consumed, REGIONS)) == (3, 3, 3, 0)
+    assert list(map(replicated, REGIONS)) == [3, 3, 0]
+    here.update_table(TableName=table, **updates("Delete", THERE, witness=THIRD if mode == "STRONG" else None))
+    eventually(lambda: shown(here, table) == (None, {}))
+    put(here, table, "b")
+    assert (consumed(HERE), replicated(HERE)) == (4, 3)

@@ -62,12 +62,13 @@ def key_label(types: Mapping[str, str]) -> str:
 
 @dataclass(frozen=True)
 class TableDetails:
-    """`described` is the TableDescription. `ttl` and `recovery` are empty if they cannot be read."""
+    """`described` is the TableDescription. `ttl`, `recovery` and `journal` are empty if they cannot be read."""
 
     definition: TableDefinition
     described: Json
     ttl: Json
     recovery: Json
+    journal: str = ""
 
     @property
     def summary(self) -> str:
@@ -100,6 +101,7 @@ class TableDetails:
     def _consistency_facts(self) -> dict[str, str]:
         table = self.definition
         facts = {"Consistency across regions": "Strong" if table.is_strong else "Eventual"} if table.replicas else {}
+        facts |= {"Journal": self.journal} if self.journal else {}
         return facts | ({"Witness": ", ".join(table.witnesses)} if table.witnesses else {})
 
     def recovery_facts(self) -> dict[str, str]:
