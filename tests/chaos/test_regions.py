@@ -21,10 +21,11 @@ from typing import Any, Final
 
 import pytest
 
-from tests.chaos.harness.http_client import GaveUp, HttpClient, Refused
+from tests.chaos.harness.http_client import GaveUp, Refused
 from tests.chaos.harness.real_cluster import until
+from tests.chaos.harness.real_region import RealRegion
 from tests.chaos.harness.report import Report
-from tests.support.launching import Up, finished, pids_of
+from tests.support.launching import finished
 
 REGIONS: Final = ("us-east-1", "eu-west-1")
 TABLE: Final = "contested"
@@ -49,54 +50,12 @@ class Write:
 
 
 @dataclass
-class Region:
-    """One region: its process, where it serves, and what was written in it."""
+class Region(RealRegion):
+    """One region, and what was written in it."""
 
-    name: str
-    data: Path
-    up: Up | None = None
-    port: int = 0
+    names: tuple[str, ...] = REGIONS
     succeeded: int = 0
     writes: dict[str, list[Write]] = field(default_factory=dict)
-    names: tuple[str, ...] = REGIONS
-    options: tuple[str, ...] = ()
-
-    async def start(self) -> None:
-        """Start it and wait until it serves."""
-        options = ("--regions", ",".join(self.names), "--only", self.name, "--port", "0", "--data", str(self.data))
-        self.up = Up(*options, *self.options)
-        endpoint = await asyncio.to_thread(self.up.endpoint)
-        self.port = int(endpoint.rpartition(":")[2])
-
-    async def kill(self) -> None:
-        """SIGKILL, to all of its processes."""
-        assert self.up is not None
-        pids = await asyncio.to_thread(pids_of, self.data / self.name)
-        self.port = 0
-        self.up.process.kill()
-        for pid in pids.values():
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        await asyncio.to_thread(self.up.process.wait)
-
-    async def signal_replicator(self, number: signal.Signals) -> int:
-        """Send its replicator a signal; the process's id."""
-        pids = await asyncio.to_thread(pids_of, self.data / self.name)
-        pid = next(pid for name, pid in sorted(pids.items()) if "replicator" in name)
-        os.kill(pid, number)
-        return pid
-
-    def client(self, name: str, seed: int) -> HttpClient:
-        """A client of this region as it serves now."""
-        return HttpClient("127.0.0.1", self.port, name, Random(seed))
-
-    async def call(self, operation: str, body: dict[str, Any]) -> dict[str, Any]:
-        """One request outside of the load."""
-        client = self.client("operator", time.monotonic_ns())
-        try:
-            return await client.call(operation, body)
-        finally:
-            await client.close()
 
     async def items(self) -> dict[str, str]:
         """Values by key, of a strong scan."""

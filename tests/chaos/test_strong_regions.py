@@ -11,8 +11,8 @@ import pytest
 from tests.chaos.harness.gaps import longest_gap
 from tests.chaos.harness.http_client import Refused
 from tests.chaos.harness.real_cluster import until
+from tests.chaos.harness.real_region import RealRegion
 from tests.chaos.harness.workloads import SEED, working
-from tests.chaos.test_regions import Region
 from tests.simulation.checkers.journals import unlinearizable
 from tests.simulation.workloads.client import Reply
 from tests.simulation.workloads.items import TABLE, table_definition
@@ -96,7 +96,7 @@ async def more_writes(history, regions):
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("witness", ["", REGIONS[2]], ids=["three replicas", "a witness"])
 async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_path, report, witness):
-    regions = [Region(name, tmp_path / "data", names=REGIONS, options=("--routers", "1")) for name in REGIONS]
+    regions = [RealRegion(name, tmp_path / "data", REGIONS, ("--routers", "1")) for name in REGIONS]
     replicas = [each for each in regions if each.name != witness]
     history, pauses = StrongHistory(time.monotonic), []
     clients = [(region, OnceClient(region, number)) for region in replicas for number in range(CLIENTS)]
@@ -129,5 +129,6 @@ async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_pa
         f"strong regions: {len(history.operations)} operations, {unknown} writes without a clear answer, "
         f"{len(history.conflicts)} conflicts; the others paused for {', '.join(f'{each:.1f}' for each in pauses)} s"
     )
-    assert [*history.unexpected, *unlinearizable(history)] == []
+    perhaps_written = [each.value for each in history.operations]
+    assert [*history.unexpected, *unlinearizable(history, perhaps_written)] == []
     assert max(pauses) < PAUSE_S

@@ -5,14 +5,19 @@ import os
 import signal
 from contextlib import ExitStack
 
+import boto3
 import pytest
 
 from tests.integration.faults.programs import create_table, ids, put
-from tests.integration.regions.test_launcher import client
-from tests.integration.regions.test_strong_tables import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
+from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
 from tests.support.launching import eventually, finished, pids_of, running
 
 pytestmark = pytest.mark.slow
+
+
+def client(endpoint, region):
+    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+    return boto3.client("dynamodb", endpoint_url=endpoint, region_name=region, **keys)
 
 
 @pytest.mark.timeout(180)
@@ -31,7 +36,7 @@ def test_one_region_goes_on_alone_by_order_and_keeps_its_table_when_the_others_r
 
     def journals():
         regions = json.loads(finished("regions", "status", "--json", "--data", str(data)).stdout)
-        assert not any(each["links"] for each in regions)
+        assert not any(each["links"] and each["journals"] for each in regions)
         return [journal for each in regions for journal in each["journals"]]
 
     with ExitStack() as stack:

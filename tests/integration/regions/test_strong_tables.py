@@ -24,6 +24,7 @@ from tests.integration.faults.programs import (
     puts,
 )
 from tests.integration.regions.linked import Regions
+from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
 from tests.support.launching import eventually
 from trizone import Cluster
 from trizone.client.target import parse_endpoint
@@ -31,7 +32,6 @@ from trizone.console.session import ConsoleSession
 from trizone.storagenode.replica_metrics import table_metrics
 
 pytestmark = pytest.mark.slow
-HERE, THERE, THIRD = REGIONS = ("us-east-1", "us-east-2", "us-west-2")
 
 
 @pytest.fixture(scope="module")
@@ -50,32 +50,6 @@ def clients(cluster):
     yield [cluster.client(region=region, config=NO_RETRIES) for region in REGIONS]
     for region in REGIONS:
         cluster.faults_in(region).clear()
-
-
-def updates(action, *replicas, witness=None):
-    members = {"ReplicaUpdates": [{action: {"RegionName": region}} for region in replicas]}
-    members |= {"GlobalTableWitnessUpdates": [{action: {"RegionName": witness}}]} if witness else {}
-    return members | ({"MultiRegionConsistency": "STRONG"} if action == "Create" else {})
-
-
-def shown(client, table):
-    """The mode, and the status of each other region. None if there is no table."""
-    try:
-        described = client.describe_table(TableName=table)["Table"]
-    except client.exceptions.ResourceNotFoundException:
-        return None
-    others = (*described.get("Replicas", ()), *described.get("GlobalTableWitnesses", ()))
-    statuses = {each["RegionName"]: each.get("ReplicaStatus") or each["WitnessStatus"] for each in others}
-    return described.get("MultiRegionConsistency"), statuses
-
-
-def strong_table(clients, *, has_witness=False, **members):
-    """Returns as soon as the founder shows all regions as active."""
-    table = create_table(clients[0], **members)
-    regions = updates("Create", THERE, witness=THIRD) if has_witness else updates("Create", THERE, THIRD)
-    clients[0].update_table(TableName=table, **regions)
-    eventually(lambda: shown(clients[0], table) == ("STRONG", {THERE: "ACTIVE", THIRD: "ACTIVE"}))
-    return table
 
 
 def test_a_table_with_a_witness_is_dissolved_from_the_other_replica_which_keeps_the_items(clients):
