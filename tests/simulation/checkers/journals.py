@@ -61,6 +61,12 @@ class AgreedJournal:
             if len(self._holders[entry]) < 2:
                 self.wrong.append(f"position {entry.position} is committed, and only one region has it")
 
+    @property
+    def survivor(self) -> str:
+        """The region that the journal's end names, if it has one."""
+        entries = (regions_pb2.JournalEntry.FromString(entry.payload) for _, entry in sorted(self.entries.items()))
+        return next((entry.region for entry in entries if entry.ends), "")
+
     def rows(self) -> Iterator[tuple[str, Any]]:
         """The name and the new item, None for a delete, of each write before the journal's end."""
         for position in range(1, len(self.entries) + 1):

@@ -8,6 +8,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final
 from unittest.mock import patch
 
+import orjson
+
 from tests.simulation.faults.between_regions import CLOCKS_APART, BetweenRegions
 from tests.simulation.harness.region_cluster import RegionCluster
 from tests.support.simulated.process import current_process
@@ -19,6 +21,7 @@ from trizone.replicator.strong.applier import JournalApplier
 from trizone.replicator.strong.journal import OwnedJournal
 from trizone.replicator.strong.ownership import RENEW_SECONDS, JournalOwnership
 from trizone.replicator.strong.store import JournalStore
+from trizone.router.http.messages import HttpRequest
 
 WEIGHTS: Final = {
     "region cut off": 3.0,
@@ -150,6 +153,14 @@ def owned_journals(cluster: RegionCluster) -> list[OwnedJournal]:
     """What the region's running replicators own."""
     terms = [each.replicator.journals._term for each in cluster.replicators if each.up and each.replicator]
     return [journal for term in terms if term is not None for journal in term.journals.values()]
+
+
+async def order_detach(cluster: RegionCluster, table: str) -> None:
+    """As `trizone regions detach --unsafe` does."""
+    body = orjson.dumps({"table": table, "unsafe": True})
+    request = HttpRequest(b"PUT", b"/trizone/commands/DetachTable", {b"host": b"127.0.0.1"}, body)
+    answer = await cluster.routers[0].request(request)
+    assert answer.status == 200, answer.body
 
 
 async def _replace_copies(context: Any) -> None:

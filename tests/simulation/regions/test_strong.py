@@ -21,7 +21,7 @@ def test_the_invariants_hold(seed):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", sorted({*STRONG_FAILED, *range(1, 21)}))
 def test_the_invariants_hold_over_more_seeds(seed):
-    outcome = run_strong(seed)
+    outcome = run_strong(seed, for_seed(draw_strong(seed), seed))
     assert not outcome.violations, outcome.report()
 
 

@@ -3,17 +3,15 @@
 import asyncio
 from unittest.mock import patch
 
-import orjson
 import pytest
 
-from tests.simulation.faults.journals import owned_journals
+from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
 from trizone.dynamo.errors import OUTCOME_UNKNOWN
 from trizone.replicator.membership import LOST_SECONDS
 from trizone.replicator.strong.host import SIZE_SECONDS
 from trizone.replicator.strong.journal import HELD_BACK_SECONDS
 from trizone.replicator.strong.voter import JournalVoter
-from trizone.router.http.messages import HttpRequest
 
 REGIONS = (EAST, WEST, SOUTH)
 
@@ -61,10 +59,7 @@ async def dissolve(regions, region, *replicas, witness=None):
 
 
 async def detach(regions, region):
-    body = orjson.dumps({"table": TABLE, "unsafe": True})
-    request = HttpRequest(b"PUT", b"/trizone/commands/DetachTable", {b"host": b"127.0.0.1"}, body)
-    answer = await regions.clusters[region].routers[0].request(request)
-    assert answer.status == 200, answer.body
+    await order_detach(regions.clusters[region], TABLE)
     await regions.until(lambda: table_in(regions, region).journal is None)
 
 

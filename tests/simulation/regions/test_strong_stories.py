@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.faults.journals import owned_journals
+from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
 from trizone.cluster.clients.changes import CatalogChanges
 from trizone.cluster.requests.call import StalePlanError
@@ -124,3 +124,17 @@ def test_a_large_submission_is_sent_again_less_and_less_often(size, copies):
         assert len(sent) in copies
 
     run(main, EAST, WEST, SOUTH)
+
+
+@story
+async def test_a_replica_is_detached_when_the_survivor_is_lost_before_it_has_finished(regions):
+    await strong_table(regions)
+    assert not (await put(regions, WEST, "a")).error
+    with patch.object(journal.OwnedJournal, "_survive", lambda _: asyncio.sleep(0)):
+        await regions.call(WEST, "UpdateTable", ReplicaUpdates=[{"Delete": {"RegionName": to}} for to in (EAST, SOUTH)])
+        await regions.until(lambda: journal_of(regions, EAST).open.survivor)
+        await regions.clusters[WEST].close()
+    assert f"it stays in {WEST}" in (await put(regions, EAST, "b")).body["message"]
+    await order_detach(regions.clusters[EAST], TABLE)
+    await regions.until(lambda: not regions.topology(EAST).table_named(TABLE).journal)
+    assert (await regions.call(EAST, "Scan", ConsistentRead=True))["Items"] == [{"id": {"S": "a"}}]

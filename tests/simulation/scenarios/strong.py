@@ -17,7 +17,7 @@ from unittest.mock import patch
 from tests.simulation.checkers import journals as checks
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
 from tests.simulation.checkers.replicas import all_served, describe, owners_of, topology_of
-from tests.simulation.faults.journals import WEIGHTS, JournalFaults, owned_journals
+from tests.simulation.faults.journals import WEIGHTS, JournalFaults, order_detach, owned_journals
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
 from tests.simulation.harness.agreed_log import AgreedLog, watching
@@ -196,12 +196,10 @@ class _Strong:
         try:
             await asyncio.gather(*map(started, self._of.values()))
             await self._storm()
-            await self._until("the table has no settled mode", self._is_settled)
-            self._stayed_strong = self._states() != [None]
-            if self._stayed_strong and not self.between.lost:
-                await self._lose_a_region()
-            await self._compare()
-            await self._dissolve_for_good()
+            if self.between.lost and await self._has_lost_its_survivor():
+                await self._detach()
+            else:
+                await self._finish()
         except Failed as failed:
             self._violations.append(str(failed))
         self._written.update(*self.journal.values().values())
@@ -211,6 +209,28 @@ class _Strong:
         for cluster in self._of.values():
             await cluster.close()
             self._violations += cluster.failures + cluster.agreed.wrong
+
+    async def _finish(self) -> None:
+        await self._until("the table has no settled mode", self._is_settled)
+        self._stayed_strong = self._states() != [None]
+        if self._stayed_strong and not self.between.lost:
+            await self._lose_a_region()
+        await self._compare([name for name in self._holders() if name != self.between.lost or not self._stayed_strong])
+        await self._dissolve_for_good()
+
+    async def _has_lost_its_survivor(self) -> bool:
+        """Whether the table was dissolved in favour of the region that then lost its copy."""
+        await asyncio.sleep(PAUSE_SECONDS if self._plan.dissolvers else 0.0)
+        table = self._table(self.between.lost)
+        return self.journal.survivor == self.between.lost and table is not None and table.journal is not None
+
+    async def _detach(self) -> None:
+        """The operator's remedy, after which another replica has every acknowledged write."""
+        region = next(name for name in self._replicas if name != self.between.lost)
+        await order_detach(self._of[region], TABLE)
+        await self._until("the table is not detached", lambda: (table := self._table(region)) and not table.journal)
+        await self._compare([region])
+        self._events["detached"] += 1
 
     async def _storm(self) -> None:
         plan, random, over = self._plan, self._random, asyncio.Event()
@@ -281,11 +301,8 @@ class _Strong:
         await self._until("the regions do not recover", self._are_whole)
         self._events["regions lost under load"] += 1
 
-    async def _compare(self) -> None:
+    async def _compare(self, regions: list[str]) -> None:
         """4 and 5: what each region's stream has of the writes, and its index."""
-        regions = (
-            [name for name in self._replicas if name != self.between.lost] if self._stayed_strong else self._holders()
-        )
         await self._until("not every partition is served", lambda: all(all_served(self._of[name]) for name in regions))
         if self._stayed_strong:
             await self._read_all(regions)  # after a barrier in each region, no write of a dead process can follow
@@ -350,9 +367,8 @@ class _Strong:
         states = [
             state for name, state in zip(self._holders(), self._states(), strict=True) if name != self.between.lost
         ]
-        is_asked = any(
-            each.journal.state == "ENDING" for cluster in self._of.values() for each in owned_journals(cluster)
-        )
+        healthy = [cluster for name, cluster in self._of.items() if name != self.between.lost]
+        is_asked = any(each.journal.state == "ENDING" for cluster in healthy for each in owned_journals(cluster))
         return self._states() == [None] or (
             len(self._holders()) == len(self._replicas) and set(states) == {"ACTIVE"} and not is_asked
         )

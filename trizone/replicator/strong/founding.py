@@ -32,6 +32,8 @@ from trizone.replicator.strong.store import create_copy
 
 FORGET_SECONDS: Final = 30.0
 """How long the survivor waits for a silent witness, and a witness for a journal that no region has."""
+ROUND_SECONDS: Final = 2.0
+"""A round begins no more journals after this long, since all global tables wait for it."""
 NOT_EMPTY: Final = "The table was not empty"
 
 _log = logging.getLogger(__name__)
@@ -45,6 +47,7 @@ class JournalFounding:
         self._region = context.settings.region
         self._time = RunningTime(context.clock, FORGET_SECONDS / 2)
         self._waiting_since: dict[int, float] = {}
+        self._round_ends = 0.0
 
     async def join(self, told: Table) -> regions_pb2.JoinReply:
         """Make this region's copy of the founder's journal, after its table or as the witness."""
@@ -75,6 +78,8 @@ class JournalFounding:
         }
         ended = {each.ended_journal.id for tables in heard.values() for each in tables.values() if each.ended_journal}
         waiting, self._waiting_since = self._waiting_since, {}
+        self._round_ends = self._time.now() + ROUND_SECONDS
+        ours.sort(key=lambda _: self._context.random.below(1 << 30))  # one that hangs must not always come first
         for table in ours:
             try:
                 if table.status == "ACTIVE":
@@ -90,7 +95,8 @@ class JournalFounding:
             return
         founder, *others = journal.regions
         if journal.state == "CREATING" and founder == self._region:
-            if all(region in theirs and not must_wait(table.name, region) for region in others):
+            has_time = self._time.now() < self._round_ends
+            if has_time and all(region in theirs and not must_wait(table.name, region) for region in others):
                 await self._found(table, journal)
             return
         views = [each[journal.id] for each in theirs.values() if journal.id in each]

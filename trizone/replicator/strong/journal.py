@@ -136,8 +136,10 @@ class OwnedJournal:
         """Why no call can succeed now."""
         if self._trouble == LOST:
             return LOST
-        if self.journal.state == "FORCED" or (self.open is not None and self.open.survivor):
+        if self.journal.state == "FORCED":
             return DISSOLVED
+        if self.open is not None and self.open.survivor:
+            return f"{DISSOLVED}, and it stays in {self.open.survivor}"
         return CUT_OFF if self._context.clock.boottime() - self._led_at > CUT_OFF_SECONDS else ""
 
     def add(self, call: StrongCall) -> None:
