@@ -22,7 +22,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.errors import OUTCOME_UNKNOWN, overloaded, unavailable
+from trizone.dynamo.errors import MAY_REPEAT, overloaded, unavailable
 
 METHOD: Final = "Replicator/Strong"
 SWEEP_SECONDS: Final = 0.25
@@ -30,7 +30,7 @@ REMEMBERED_MAX: Final = 20_000
 REMEMBERED_BYTES_MAX: Final = 1 << 10
 NO_REPLICATORS: Final = "A table with strong consistency needs the router's setting `replicators`"
 
-_TOO_LARGE: Final = failed(unavailable(f"A table changed while the request was under way. {OUTCOME_UNKNOWN}"))
+_TOO_LARGE: Final = failed(unavailable(f"A table changed while the request was under way. {MAY_REPEAT}"))
 _Answer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
 
 
@@ -148,7 +148,7 @@ class JournalCalls:
 
     def _fail(self, ids: list[int]) -> None:
         for pending in [self._pending.pop(id_) for id_ in ids]:
-            unknown = f". {OUTCOME_UNKNOWN}" if pending.sent and pending.request.HasField("write") else ""
+            unknown = f". {MAY_REPEAT}" if pending.sent and pending.request.HasField("write") else ""
             pending.answer(failed(unavailable(f"No replicator of this region answered in time; try again{unknown}")))
 
     async def _expire(self) -> None:

@@ -48,7 +48,7 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
         if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
             raise ApiError("AccessDeniedException", "Web pages cannot run commands")
         if kind is ManageNodes:
-            _require_signature(guard, request)
+            _require_signature(guard, request, "Managing nodes")
         if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):
             raise validation(f"With mutual TLS a split needs the operator's certificate; {_INSTEAD}")
         if len(request.body) > BODY_MAX:
@@ -57,6 +57,8 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
             command = msgspec.json.decode(request.body, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise validation(f"The command is not valid: {error}") from None
+        if isinstance(command, DetachTable) and command.unsafe and guard is not None:
+            _require_signature(guard, request, "Detaching a table")
         try:
             return msgspec.json.encode(await connect().run(command))
         except ApiError as error:  # as one type, which the client does not take for a refusal of its credentials
@@ -65,11 +67,11 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
     return [AdminRoute(PATH + kind.__name__, partial(serve, kind), methods=(b"PUT",)) for kind in RELAYED]
 
 
-def _require_signature(guard: Guard | None, received: HttpRequest) -> None:
+def _require_signature(guard: Guard | None, received: HttpRequest, action: str) -> None:
     """The gateway's check is not enough: under auth = off and warn it lets everybody pass. Raises ApiError."""
     if guard is None:
         raise validation(f'With auth = "off" a router cannot recognize an admin, so it manages no nodes; {_INSTEAD}')
     request = Request(received.method, received.target, received.headers, received.body)
     account = guard.authenticate(request, received.address, received.secure).account
     if account is None or not account.admin:
-        raise ApiError("AccessDeniedException", "Managing nodes needs an admin's signature")
+        raise ApiError("AccessDeniedException", f"{action} needs an admin's signature")

@@ -91,7 +91,7 @@ class TableProvider(Provider):
     def deletion(self, resource: StackResource) -> Iterable[Step]:
         earlier = [*resource.earlier, resource.definition]
         alone = replace(resource, definition=bare(resource.definition), earlier=earlier, is_created=True)
-        parts = (requests.auto_scaling, requests.old_replicas, requests.settled_replicas)
+        parts = (requests.auto_scaling, requests.old_replicas, requests.dissolving, requests.settled_replicas)
         return (*(partial(_on_live, each, alone, may_be_gone=True) for each in parts), *super().deletion(resource))
 
     def delete(self, resource: StackResource, site: Site) -> Requests:

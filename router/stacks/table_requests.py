@@ -320,6 +320,8 @@ def new_replicas(state: TableState) -> Requests:
                     together.append({"Create": change})
                 else:
                     yield state.request(ReplicaUpdates=[{"Create": change}])
+        elif state.touches(MODE) and (MODE in state.wanted) != (state.live.journal is not None):
+            raise PropertyError(f"The replica in {region} exists with another {MODE}. Remove it first.", MODE)
         elif (has_other_units or has_other_key) and state.touches("Replicas"):
             yield state.request(ReplicaUpdates=[{"Update": change}])
     if together:
@@ -334,12 +336,19 @@ def _witness_updates(action: str, regions: Iterable[str]) -> dict[str, Any]:
 
 def old_replicas(state: TableState) -> Requests:
     """Only those that the stack had defined."""
-    dropped, journal = state.dropped(lambda each: each.get("Replicas", {})), state.live.journal
-    updates = [{"Delete": {"RegionName": region}} for region in dropped if is_replica(state.live, region)]
-    if journal is None:
-        yield from (state.request(ReplicaUpdates=[update]) for update in updates)
-    elif updates and journal.state not in ENDING:
+    if state.live.journal is None:
+        yield from (state.request(ReplicaUpdates=[update]) for update in _removals(state))
+
+
+def dissolving(state: TableState) -> Requests:
+    """The same for a strongly consistent table. No rollback can undo it, once the table has items."""
+    if (journal := state.live.journal) is not None and journal.state not in ENDING and (updates := _removals(state)):
         yield state.request(ReplicaUpdates=updates, **_witness_updates("Delete", [journal.witness]))
+
+
+def _removals(state: TableState) -> list[dict[str, Any]]:
+    dropped = state.dropped(lambda each: each.get("Replicas", {}))
+    return [{"Delete": {"RegionName": region}} for region in dropped if is_replica(state.live, region)]
 
 
 def auto_scaling(state: TableState) -> Requests:
@@ -417,6 +426,7 @@ def check_replica(table: Table, region: str, *, is_wanted: bool) -> None:
 STAGES: Final = (
     (billing, ceilings, stream, encryption, new_indexes, protection, recovery, attachments, insights, new_replicas),
     (old_replicas, settled_replicas, stream, auto_scaling, kinesis, old_indexes, warmth, table_class),
+    (dissolving, settled_replicas),
     (time_to_live,),
 )
 """All resources pass a stage before any enters the next. What is hard to undo comes late, when little can fail."""

@@ -28,8 +28,9 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         "acknowledged. If those regions return, they go on with a separate table of this name.",
         file=sys.stderr,
     )
-    if status is not None and status.leader:
-        print("Another region still answers. Dissolving the table with UpdateTable loses nothing.", file=sys.stderr)
+    if status is not None and status.leader and not status.trouble and journal.state != "FORCED":
+        advice = "Dissolve the table with UpdateTable, which loses nothing"
+        raise CommandError(f"Another region still answers, so nothing was changed. {advice}.", code=1)
     if not unsafe:
         raise CommandError(f"{unchanged} Say --unsafe only if both are lost for good.", code=1)
     ended, told = journal.id, ""

@@ -24,7 +24,7 @@ from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.cluster.security import signing
 from trizone.cluster.security.sigv4 import SERVICE
-from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.dynamo.errors import MAY_REPEAT, ApiError, unavailable, validation
 from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
 from trizone.local.terminal import printable
 from trizone.router.admin.commands import PATH as COMMANDS_PATH
@@ -105,7 +105,9 @@ class RouterClient:
             except ApiError as error:
                 if error.type in _THROTTLED and not self._interactive:
                     self.pause(0.5)
-                elif error.status < 500 or (retries := retries + 1) > (1 if self._interactive else RETRIES_MAX):
+                elif not _may_retry(error, headers) or (retries := retries + 1) > (
+                    1 if self._interactive else RETRIES_MAX
+                ):
                     raise
 
     def pause(self, seconds: float) -> None:
@@ -329,3 +331,9 @@ def signed_headers(
     return signing.signed_headers(
         signing.SigningKey(key, secret, region, service), time.time(), method, path, headers, body
     )
+
+
+def _may_retry(error: ApiError, headers: Mapping[str, str]) -> bool:
+    if MAY_REPEAT in error.message:  # these leave the same item when they are applied twice
+        return headers.get("x-amz-target", "").endswith((".PutItem", ".DeleteItem", ".BatchWriteItem"))
+    return error.status >= 500 or error.type == "ReplicatedWriteConflictException"

@@ -186,6 +186,8 @@ def unavailable(message: str) -> ApiError:
 
 
 OUTCOME_UNKNOWN = "The outcome is unknown: the write may have been applied."
+MAY_REPEAT = f"{OUTCOME_UNKNOWN} A retry may apply it twice."
+"""In place of that, for a table with strong consistency, which does not recognize a retry."""
 
 
 def overloaded(*, may_have_written: bool) -> ApiError:

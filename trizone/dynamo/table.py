@@ -333,6 +333,8 @@ class Table(Base, frozen=True):
     """Set while the table has strong consistency across regions."""
     ended_journal: Journal | None = None
     """The last journal, until its witness has heard of its end, or while its `failure` is shown."""
+    detached_from: int = 0
+    """The id of the journal that an operator has made this table leave. Its other regions may still use it."""
     settings_changed: int = 0
     """When the settings shared by all regions last changed, in milliseconds since the epoch."""
     global_version: Literal["", "2017.11.29", "2019.11.21"] = ""

@@ -16,7 +16,7 @@ from trizone.__main__ import main
 from trizone.client import connect
 from trizone.client.target import SettingsFiles, parse_endpoint
 from trizone.errors import AccessError, RefusedError, SetupError, UnreachableError
-from trizone.router.admin.commands import ManageNodes, Throttling
+from trizone.router.admin.commands import DetachTable, ManageNodes, Throttling
 
 WAYS = ("data", "port", "endpoint", "config", "config of a node", "remote")
 USERS = """
@@ -147,6 +147,8 @@ def test_under_warn_nodes_still_need_an_admins_signature(key, secret, cluster):
     assert client.run(Throttling())[0] == "off"
     with pytest.raises(AccessError, match="needs an admin's signature"):
         client.run(ManageNodes("drain", NODE))
+    with pytest.raises(AccessError, match="needs an admin's signature"):
+        client.run(DetachTable("things", unsafe=True))
     assert {node.state for node in connect(cluster.data).run(ManageNodes())[0]} == {"live"}
 
 

@@ -47,12 +47,13 @@ def test_one_region_goes_on_alone_by_order_and_keeps_its_table_when_the_others_r
         assert ids(here, table) == "a"
         eventually(lambda: [bool(each["leader"]) for each in journals()] == [True] * 3)
         assert "holds several regions; name one" in refusal(table, data, "--unsafe")
+        assert "Another region still answers" in refusal(table, data / HERE, "--unsafe")
         assert "only the witness" in refusal(table, data / THIRD, "--unsafe")
         assert "no strong consistency" in refusal(plain, data / HERE, "--unsafe")
         assert "There is no table" in refusal("missing", data / HERE, "--unsafe")
         warning = refusal(table, data / HERE)
         assert f"loses the writes that only {THERE} and {THIRD} have" in warning
-        assert "Dissolving the table with UpdateTable loses nothing" in warning
+        assert "Dissolve the table with UpdateTable, which loses nothing" in warning
 
         ups[THERE].stop()
         ups[THIRD].stop()

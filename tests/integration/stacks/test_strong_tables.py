@@ -59,3 +59,12 @@ def test_a_table_of_the_same_name_in_another_region_is_left_alone(stack, cluster
     there.create_table(**{name: value for name, value in table(TableName=stack.name)["Properties"].items() if value})
     assert stack.deploy(Orders=strong_table(THERE, THIRD, TableName=stack.name)) == "ROLLBACK_COMPLETE"
     assert (stack.tables(), there.describe_table(TableName=stack.name)["Table"]["TableStatus"]) == ([], "ACTIVE")
+
+
+def test_an_update_that_fails_elsewhere_has_not_dissolved_the_table(stack, refuse):
+    stack.deploy(Orders=strong_table(THERE, THIRD))
+    stack.fill()
+    refuse("STANDARD_INFREQUENT_ACCESS")
+    changed = strong_table(MultiRegionConsistency=None, each={"TableClass": "STANDARD_INFREQUENT_ACCESS"})
+    assert stack.deploy(Orders=changed) == "UPDATE_ROLLBACK_COMPLETE"
+    assert stack.table()["MultiRegionConsistency"] == "STRONG"

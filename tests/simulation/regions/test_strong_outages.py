@@ -179,3 +179,43 @@ def test_reads_deletes_and_dissolving_work_when_all_disks_are_full():
         assert await ids(regions, EAST) == "bc"
 
     run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})
+
+
+def test_a_region_with_room_stops_writing_while_the_other_two_are_full():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        assert not await put(regions, EAST, "a")
+        nodes = [node for name in (WEST, SOUTH) for node in regions.clusters[name].nodes]
+        for node in nodes:
+            node.disk.fill(0)
+        await regions.until(lambda: all(each.node.short_of_space for each in nodes))
+        await asyncio.sleep(2)
+        assert not await put(regions, EAST, "b")
+        await asyncio.sleep(2)
+        assert "short of disk space" in await put(regions, EAST, "c")
+        await regions.call(EAST, "DeleteItem", Key={"id": {"S": "a"}})
+        assert [await ids(regions, region) for region in REGIONS] == ["b"] * 3
+        for node in regions.clusters[WEST].nodes:
+            node.disk.capacity = None
+        await regions.until(lambda: not owned_journals(regions.clusters[EAST])[0].status().trouble)
+        assert not await put(regions, EAST, "d")
+
+    run(story, *REGIONS, settings={"disk_reserve_bytes": 1 << 20})
+
+
+@pytest.mark.slow
+def test_a_detached_region_that_adds_and_removes_a_lost_one_does_not_delete_its_table():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        assert not await put(regions, WEST, "a")
+        await lose(regions, WEST, SOUTH)
+        await detach(regions, EAST)
+        await regions.update_replica(EAST, "Create", WEST)
+        await regions.update_replica(EAST, "Delete", WEST)
+        await regions.until(lambda: regions.states(EAST)[WEST] == "REMOVED", 60)
+        await regions.call(EAST, "DeleteTable")
+        await regions.start()
+        await regions.until(lambda: not regions.topology(EAST).tombstones, 90)
+        assert await ids(regions, WEST) == "a"
+
+    run(story, *REGIONS)

@@ -19,6 +19,7 @@ def tombstone_of(table: Table) -> Table:
         table_id=table.table_id,
         region=table.region,
         replicas=table.replicas,
+        detached_from=table.detached_from,
     )
 
 
@@ -30,6 +31,8 @@ def with_tombstone(here: Table, tombstone: Table) -> Table:
     """
     member, last = replica_of(here, tombstone.region), replica_of(tombstone, tombstone.region)
     if member is None or last is None or member.state not in PRESENT or member.since > last.since:
+        return here
+    if here.journal is not None and here.journal.id == tombstone.detached_from:
         return here
     # A removal replaces the entry by which `is_same_table` recognises a replica; the id that replicas share remains.
     if not is_same_table(here, tombstone) and not (here.table_id and here.table_id == tombstone.table_id):

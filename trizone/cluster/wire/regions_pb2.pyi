@@ -372,30 +372,34 @@ class JournalMessage(_message.Message):
     def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ...) -> None: ...
 
 class JournalBeat(_message.Message):
-    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent")
+    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room")
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     DURABLE_FIELD_NUMBER: _ClassVar[int]
     APPLIED_BY_ALL_FIELD_NUMBER: _ClassVar[int]
     SENT_FIELD_NUMBER: _ClassVar[int]
+    LACKS_ROOM_FIELD_NUMBER: _ClassVar[int]
     epoch: int
     commit: int
     durable: int
     applied_by_all: int
     sent: float
-    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ...) -> None: ...
+    lacks_room: bool
+    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: bool = ...) -> None: ...
 
 class JournalBeatReply(_message.Message):
-    __slots__ = ("epoch", "sent", "follows", "applied")
+    __slots__ = ("epoch", "sent", "follows", "applied", "is_full")
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     SENT_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
+    IS_FULL_FIELD_NUMBER: _ClassVar[int]
     epoch: int
     sent: float
     follows: bool
     applied: int
-    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ...) -> None: ...
+    is_full: bool
+    def __init__(self, epoch: _Optional[int] = ..., sent: _Optional[float] = ..., follows: bool = ..., applied: _Optional[int] = ..., is_full: bool = ...) -> None: ...
 
 class JournalEntry(_message.Message):
     __slots__ = ("id", "region", "base", "rows", "lost", "expired", "ends")

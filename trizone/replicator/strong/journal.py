@@ -31,6 +31,7 @@ HELD_BACK_SECONDS: Final = 10.0
 """A journal that still has an entry of this age is waiting for a region."""
 CUT_OFF: Final = "This region cannot reach another region of the table, so it serves only eventually consistent reads"
 DISSOLVED: Final = "The table's strong consistency across regions has ended"
+NO_ROOM: Final = "The table's regions are short of disk space: only reads and deletes are served"
 LOST: Final = "This region has lost its copy of the table's journal: dissolve the table from another region"
 
 _log = logging.getLogger(__name__)
@@ -147,6 +148,9 @@ class OwnedJournal:
         if refusal := self.refusal:
             call.give_up(refusal)
             return
+        if self.open is not None and self.open.voter.lacks_room and call.may_add_data:
+            call.give_up(NO_ROOM)
+            return
         self._calls.append(call)
         if self.open is not None:
             self.open.writer.add(call)
@@ -179,7 +183,7 @@ class OwnedJournal:
             status.leader, status.epoch = opened.voter.leader, core.epoch
             status.kept, status.unapplied = core.last_position + 1 - core.first_position, core.commit - log.applied
             status.silent.extend(opened.voter.silent)
-            status.trouble = status.trouble or opened.applier.trouble
+            status.trouble = status.trouble or opened.applier.trouble or (NO_ROOM if opened.voter.lacks_room else "")
             status.writes, status.conflicts = opened.writer.writes, opened.writer.conflicts
         return status
 

@@ -41,6 +41,11 @@ class JournalLog:
         head = self.store.head
         return LogSummary(head.last, head.spans, head.first)
 
+    @property
+    def is_full(self) -> bool:
+        """Whether the region's disks refuse new items."""
+        return self.store.head.overdraft > 0
+
     def add(self, state: HardState | None, entries: Sequence[Entry]) -> None:
         """Queue an epoch and vote, and entries that replace those at their positions and all after."""
         self._hard_state = state or self._hard_state
@@ -57,8 +62,8 @@ class JournalLog:
             callback()
 
     def trim(self) -> None:
-        """Flush, if there are entries to delete."""
-        if self._trimmable:
+        """Flush, if there are entries to delete, or to find out whether the disks have room again."""
+        if self._trimmable or self.is_full:
             self._wanted.set()
 
     async def run(self, flushed: Callable[[int, int], None], trimming: Callable[[int], None]) -> None:
@@ -123,7 +128,7 @@ class JournalLog:
         rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)
         size = sum(len(row.body) for row in rows)
         try:
-            await self.store.flush(replace(head, overdraft=0) if size else head, entries, adds_no_items=not size)
+            await self.store.flush(replace(head, overdraft=0), entries, adds_no_items=not (size or self.is_full))
         except DiskFullError:
             if head.overdraft + size > OVERDRAFT_BYTES_MAX:
                 raise

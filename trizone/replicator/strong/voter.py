@@ -66,6 +66,7 @@ class _Follower:
 
     confirmed: float = NEVER
     applied: int = 0
+    is_full: bool = False
     waiting_since: float = NEVER
     unacknowledged: deque[tuple[int, int]] = field(default_factory=deque)
 
@@ -97,6 +98,8 @@ class JournalVoter:
 
     def __init__(self, context: JournalContext, journal: Journal, log: JournalLog, host: VoterHost) -> None:
         head = log.store.head
+        self.lacks_room = False
+        """Whether no majority could flush new items, which would then block the barriers and deletes behind them."""
         self._clock, self._journal, self._log, self._host = context.clock, journal, log, host
         self._generation = head.generation
         self._regions = dict(zip(journal.voters, journal.regions, strict=True))
@@ -156,6 +159,8 @@ class JournalVoter:
         if core.leading is not None:
             followers = self._contact.followers.values()
             self._log.trim_to = max(self._log.trim_to, min(self._log.applied, *(each.applied for each in followers)))
+            full = [self._log.is_full, *(each.is_full for each in followers if now - each.confirmed < TIMING.lease)]
+            self.lacks_room = any(full) and full.count(False) < 2
             self._beat(now)
         self._log.trim()
 
@@ -296,6 +301,7 @@ class JournalVoter:
         beat = regions_pb2.JournalBeat(
             epoch=core.epoch, commit=core.commit, durable=core.durable, applied_by_all=self._log.trim_to, sent=sent
         )
+        beat.lacks_room = self.lacks_room
         for peer in self._contact.followers:
             self._send(peer, regions_pb2.JournalMessage(beat=beat))
 
@@ -303,6 +309,7 @@ class JournalVoter:
         follower = self._contact.followers[peer]
         if reply.follows:
             follower.confirmed, follower.applied = max(follower.confirmed, reply.sent), reply.applied
+            follower.is_full = reply.is_full
         if now - follower.waiting_since > RESEND_SECONDS if follower.unacknowledged else not reply.follows:
             follower.unacknowledged.clear()
             self.core.sending.lane_broken(peer)
@@ -313,14 +320,14 @@ class JournalVoter:
     def _answer_beat(self, message: regions_pb2.JournalMessage, now: float) -> None:
         core, beat = self.core, message.beat
         if follows := core.follows(beat.epoch):
-            self._contact.heard_at = now
+            self._contact.heard_at, self.lacks_room = now, beat.lacks_room
             self._log.trim_to = max(self._log.trim_to, beat.applied_by_all)
             self._leader_durable = max(self._leader_durable, (beat.epoch, beat.durable))
             self._perform(core.commit_heard(beat.commit, beat.epoch))
             self._infer_commit()
         if beat.HasField("sent"):
             reply = regions_pb2.JournalBeatReply(
-                epoch=beat.epoch, sent=beat.sent, follows=follows, applied=self._log.applied
+                epoch=beat.epoch, sent=beat.sent, follows=follows, applied=self._log.applied, is_full=self._log.is_full
             )
             self._send(message.from_voter, regions_pb2.JournalMessage(beat_reply=reply), message.generation)
 

@@ -18,7 +18,7 @@ from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.requests.failures import failed
 from trizone.cluster.requests.writes import operation_of
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError, replicated_write_conflict, unavailable
+from trizone.dynamo.errors import MAY_REPEAT, OUTCOME_UNKNOWN, ApiError, replicated_write_conflict, unavailable
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
@@ -49,6 +49,11 @@ class StrongCall:
     is_submitted: bool = False
     passed_barrier: bool = False
 
+    @property
+    def may_add_data(self) -> bool:
+        """Whether it is a put or an update."""
+        return self.request.write.WhichOneof("action") in ("put", "update")
+
     def end(self, result: storage_pb2.ActionResult) -> None:
         """Answer, unless that is done."""
         answer, self.answer = self.answer, None
@@ -57,7 +62,7 @@ class StrongCall:
 
     def give_up(self, why: str) -> None:
         """Answer with an error that SDKs retry."""
-        self.end(failed(unavailable(f"{why}; try again" + (f". {OUTCOME_UNKNOWN}" if self.is_submitted else ""))))
+        self.end(failed(unavailable(f"{why}; try again" + (f". {MAY_REPEAT}" if self.is_submitted else ""))))
 
 
 @dataclass(slots=True)
