@@ -136,30 +136,39 @@ def checked_out(commit: str, folder: Path, parser: argparse.ArgumentParser) -> P
     return folder
 
 
-@exiting_on_sigterm()
-def main() -> None:
-    """Read the options, measure, and print a line for each workload."""
-    parser = argparse.ArgumentParser(prog="python -m bench.pairs", description=__doc__)
-    parser.add_argument("commit")
-    parser.add_argument(
-        "--workloads", nargs="+", choices=[*WORKLOADS, TWO_INDEXES], default=["get", "query", "put", "batch"]
-    )
+def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
+    """The options that shape the load. `workloads` are the default ones."""
+    parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, TWO_INDEXES], default=workloads)
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
     parser.add_argument("--connections", type=int, default=64, help="(64)")
     parser.add_argument("--restart-after", type=int, default=5, metavar="PAIRS", help="(5)")
     parser.add_argument("--rest", type=float, default=0.0, help="seconds after loading; writes stay fresh for 60 (0)")
+
+
+def compare(old_source: Path, options: argparse.Namespace, old_name: str = "old", new_name: str = "new") -> None:
+    """Measure both sides, and print a line for each workload."""
+    pairs = list(_pairs(old_source, options))
+    ratio = f"{new_name} / {old_name}"
+    print(f"{ratio:18} {'requests a second':24} {'CPU a request':24} {old_name:>9} µs  {new_name:>9} µs")
+    for name in options.workloads:
+        _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)
+        costs = [after / before for before, after in zip(old, new, strict=True)]
+        medians = f"{1e6 * statistics.median(old):12.0f}  {1e6 * statistics.median(new):12.0f}"
+        print(f"{name:18} {_summary(rates):24} {_summary(costs):24} {medians}")
+
+
+@exiting_on_sigterm()
+def main() -> None:
+    """Read the options and compare."""
+    parser = argparse.ArgumentParser(prog="python -m bench.pairs", description=__doc__)
+    parser.add_argument("commit")
+    add_options(parser, ["get", "query", "put", "batch"])
     for side in ("old", "new"):
         parser.add_argument(f"--{side}", default="", metavar="FLAGS", help=f"flags of trizone up for the {side} side")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="trizone-pairs-") as folder:
-        pairs = list(_pairs(checked_out(options.commit, Path(folder), parser), options))
-    print(f"{'new / old':15} {'requests a second':24} {'CPU a request':24} old µs  new µs")
-    for name in options.workloads:
-        _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)
-        costs = [after / before for before, after in zip(old, new, strict=True)]
-        medians = f"{1e6 * statistics.median(old):6.0f}  {1e6 * statistics.median(new):6.0f}"
-        print(f"{name:15} {_summary(rates):24} {_summary(costs):24} {medians}")
+        compare(checked_out(options.commit, Path(folder), parser), options)
 
 
 if __name__ == "__main__":
