@@ -113,20 +113,29 @@ def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: Parti
     rows_max = min(request.limit - page.scanned_count, SLICE_ROWS) if request.limit else SLICE_ROWS
     rows, sizes, finished = 0, 0, True
     last_key, last_body = page.last_key, page.last_body
-    with closing(store.scan(start, end, reverse=request.reverse, index=request.index)) as found:
-        for key, stored in found:
-            size, body = opened(prefix + key, stored)
-            last_key, last_body = key, body
-            rows += 1
-            sizes += size
-            held += size
-            if evaluation is None:
-                items.append(body)
-            else:
-                held += evaluation.add(body)
-            if rows == rows_max or held >= slice_end:
-                finished = page.more = held > held_max or page.scanned_count + rows == request.limit
-                break
+    if verbatim and not isinstance(store, RowHistory) and store.encrypted:
+        low, high = layout.row_range(start, end, request.index)
+        key, bodies, sizes = store.read_page(low, high, rows_max, slice_end - held, reverse=request.reverse)
+        if rows := len(bodies):
+            last_key, last_body = key[len(layout.row_prefix(request.index)) :], bodies[-1]
+            items += bodies
+            held += sizes
+    else:
+        with closing(store.scan(start, end, reverse=request.reverse, index=request.index)) as found:
+            for key, stored in found:
+                size, body = opened(prefix + key, stored)
+                last_key, last_body = key, body
+                rows += 1
+                sizes += size
+                held += size
+                if evaluation is None:
+                    items.append(body)
+                else:
+                    held += evaluation.add(body)
+                if rows == rows_max or held >= slice_end:
+                    break
+    if rows and (rows == rows_max or held >= slice_end):
+        finished = page.more = held > held_max or page.scanned_count + rows == request.limit
     if verbatim:
         page.count += rows
     page.scanned_count += rows

@@ -9,9 +9,10 @@ guess at an item, and then a CRC-32 and the `KeyRecord` as JSON. So every copy o
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
-from typing import Final
+from itertools import islice
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -25,6 +26,9 @@ ENCRYPTED_KINDS: Final = frozenset(layout.ITEM + layout.LOCAL_INDEX + layout.CHA
 """The other rows hold only row keys, numbers and the table's definition."""
 UNREADABLE: Final = bytes((codec.VERSION,)).ljust(codec.HEADER_SIZE, b"\xff")
 """Stands for a value that does not decrypt. It fails the checksum of every kind, as a damaged plain row does."""
+
+ItemPage: TypeAlias = tuple[bytes, list[bytes], int]
+"""The whole key of the last row, the items' JSON, and the sum of their sizes."""
 
 _SUM_BYTES: Final = 16
 _RECORD_AT: Final = _SUM_BYTES + OVERHEAD_BYTES
@@ -121,6 +125,15 @@ class ReplicaKeys:
                 except EnvelopeError:
                     plain = UNREADABLE
                 yield key, plain
+
+    def read_page(
+        self, rows: Iterable[tuple[bytes, bytes]], low: bytes, high: bytes, rows_max: int, size_max: int
+    ) -> ItemPage:
+        """`Store.read_page` over stored rows. The envelopes' tags cover all that the items' checksums do."""
+        try:
+            return self.require().open_page(islice(rows, rows_max), low, high, codec.SIZE_IN_HEADER, size_max)
+        except EnvelopeError as error:
+            raise codec.CorruptItem(str(error)) from None
 
     def encrypt(self, key: bytes, value: bytes) -> bytes:
         """The stored value of any row of an encrypted store."""

@@ -7,7 +7,7 @@ position; after a crash of the machine it is thrown away (`storage/stop_files.py
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from functools import partial as bound
 from itertools import chain
@@ -17,7 +17,7 @@ import lmdb
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.encrypted_rows import UNREADABLE, ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import UNREADABLE, ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
@@ -26,7 +26,7 @@ from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, item_moved, load_sum, row_hash
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, WriteBatch
 
-_Rows: TypeAlias = Iterator[tuple[bytes, bytes]]
+_Rows: TypeAlias = Iterable[tuple[bytes, bytes]]
 """A cursor's rows without `buffers`, which lmdb's type hints do not express."""
 
 
@@ -92,6 +92,16 @@ class LmdbStore:
             opened, prefix = self.keys.require().open_rows, low[:skipped]
             return self._environment.scan(lambda cursor: opened(walk(cursor, low, high, skipped), prefix, UNREADABLE))
         return self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
+
+    def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
+        """The next items of an encrypted store."""
+
+        def read(cursor: lmdb.Cursor) -> Iterator[ItemPage]:
+            rows = _below(cursor, high) if reverse else _from(cursor, low)
+            yield self.keys.read_page(rows, low, high, rows_max, size_max)
+
+        (page,) = self._environment.scan(read)
+        return page
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""
@@ -280,20 +290,24 @@ class _EncryptedWrites:
         return self._decrypt(key, self._writing.pop(key))
 
 
+def _from(cursor: lmdb.Cursor, low: bytes) -> _Rows:
+    return cast(_Rows, cursor if cursor.set_range(low) else ())
+
+
+def _below(cursor: lmdb.Cursor, high: bytes) -> _Rows:
+    found = cursor.prev() if cursor.set_range(high) else cursor.last()
+    return cast(_Rows, cursor.iterprev() if found else ())
+
+
 def _upwards(cursor: lmdb.Cursor, low: bytes, high: bytes, skipped: int) -> Iterator[tuple[bytes, bytes]]:
-    if not cursor.set_range(low):
-        return
-    for key, value in cast(_Rows, cursor):
+    for key, value in _from(cursor, low):
         if key >= high:
             return
         yield key[skipped:], value
 
 
 def _downwards(cursor: lmdb.Cursor, low: bytes, high: bytes, skipped: int) -> Iterator[tuple[bytes, bytes]]:
-    found = cursor.prev() if cursor.set_range(high) else cursor.last()
-    if not found:
-        return
-    for key, value in cast(_Rows, cursor.iterprev()):
+    for key, value in _below(cursor, high):
         if key < low:
             return
         yield key[skipped:], value

@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Final
 
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, load_sum, row_hash
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 
@@ -44,6 +44,11 @@ class MemoryStore:
         skipped = len(layout.row_prefix(index))
         for key, value in self._plain(self._range(*layout.row_range(start, end, index), reverse=reverse)):
             yield key[skipped:], value
+
+    def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
+        """The next items of an encrypted store."""
+        with closing(self._range(low, high, reverse=reverse)) as rows:
+            return self.keys.read_page(rows, low, high, rows_max, size_max)
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""

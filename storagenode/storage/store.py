@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from typing import NamedTuple, Protocol
 
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.errors import ReadInterrupted, StoreBroken, StoreError, StoreFull
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.write_batch import EMPTY, SCHEMA, Applied, IndexCount, OperationIdRow, WriteBatch
@@ -83,6 +83,13 @@ class Store(Protocol):
         Rows of the table, or of the local index with this number, from 1: index row keys → entries.
         One view, as of the first row. To be used for a slice of a few milliseconds and then closed (exhausted, or by
         `contextlib.closing`): while it is open the store cannot reuse space, and a write may end it (ReadInterrupted).
+        """
+        ...
+
+    def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
+        """The items or local index entries of an encrypted store with low <= whole key < high, faster than by `scan`.
+
+        The page ends after `rows_max` rows, or with the one that brings it to `size_max`. Raises CorruptItem.
         """
         ...
 

@@ -30,6 +30,8 @@ _SUMMARY = Struct("<BBxxIQ")
 _SIZE_AND_CRC = Struct("<4xI16xI")
 
 HEADER_SIZE = _BODY
+SIZE_IN_HEADER = Struct("<4xI20x")
+"""The whole header, of which only the item's size is read."""
 
 _COUNTER_BITS = 16
 

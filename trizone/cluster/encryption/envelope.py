@@ -10,6 +10,7 @@ nonces per key, so each cipher draws a salt of its own, and a new one after `USE
 from __future__ import annotations
 
 import hmac
+import struct
 from collections.abc import Generator, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
@@ -26,10 +27,12 @@ SUBKEYS_MAX: Final = 1024
 
 _FORMAT: Final = b"\xe1"
 _LABEL: Final = b"trizone envelope"
+_DAMAGED: Final = "encrypted data is damaged, or was encrypted with another key"
 _SALT_BYTES: Final = 8
 _NONCE_BYTES: Final = 12
 _HEAD_END: Final = 12
 _NONCE_END: Final = 24
+_HEAD_AND_NONCE: Final = struct.Struct(f"{_HEAD_END}s{_NONCE_BYTES}s")
 
 
 class EnvelopeError(Exception):
@@ -71,7 +74,7 @@ class TableCipher:
         try:
             return subkey.decrypt(sealed[_HEAD_END:_NONCE_END], sealed[_NONCE_END:], associated)
         except self._invalid:
-            raise EnvelopeError("encrypted data is damaged, or was encrypted with another key") from None
+            raise EnvelopeError(_DAMAGED) from None
 
     def open_rows(
         self, rows: Iterable[tuple[bytes, bytes]], prefix: bytes, unreadable: bytes
@@ -90,6 +93,33 @@ class TableCipher:
             except (EnvelopeError, *self._invalid):
                 plain = unreadable
             yield key, plain
+
+    def open_page(
+        self, rows: Iterable[tuple[bytes, bytes]], low: bytes, high: bytes, header: struct.Struct, size_max: int
+    ) -> tuple[bytes, list[bytes], int]:
+        """Open each (associated key, envelope) while low <= key < high, in one loop, because queries spend most here.
+
+        Each plain value is a `header`, whose only field is a size, and a body. The row that brings the sum of the sizes
+        to `size_max` is the last. Returns the last key, the bodies and that sum. Raises EnvelopeError.
+        """
+        split, ciphertext = _HEAD_AND_NONCE.unpack_from, slice(_NONCE_END, None)
+        size_in, body = header.unpack_from, slice(header.size, None)
+        last_key, bodies, size, known = b"", [], 0, b""
+        try:
+            for key, sealed in rows:
+                if not low <= key < high:
+                    break
+                head, nonce = split(sealed)
+                if head != known:
+                    known, decrypt = head, (self._subkeys.get(head) or self._derive(head)).decrypt
+                plain, last_key = decrypt(nonce, sealed[ciphertext], key), key
+                bodies.append(plain[body])
+                size += size_in(plain)[0]
+                if size >= size_max:
+                    break
+        except (struct.error, *self._invalid):
+            raise EnvelopeError(_DAMAGED) from None
+        return last_key, bodies, size
 
     def _draw_salt(self) -> None:
         head = next(reversed(self._keys)) + self._random_bytes(_SALT_BYTES)

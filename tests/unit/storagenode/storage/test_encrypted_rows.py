@@ -1,11 +1,13 @@
 """Encrypted stores: what callers see, what the files show, and what happens without keys."""
 
 from contextlib import closing
+from itertools import product
 
 import pytest
 
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.encryption.envelope import TableCipher
+from trizone.cluster.wire.storage_pb2 import Query
 from trizone.dynamo import codec
 from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys, encode_table
 from trizone.replication.messages import NORMAL, Entry
@@ -13,6 +15,7 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import encrypt_payload
 from trizone.storagenode.state.locked import STEP_ENTRIES, LockedMachine, has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import StoreBroken, StoreLocked
@@ -92,6 +95,36 @@ def test_a_row_under_another_key_is_damaged_and_the_error_names_no_key(store):
         codec.opened(b"secret key", store.get(b"secret key"))
     assert b"secret key".hex() not in str(raised.value)
     assert [value == item(key) for key, value in store.scan(b"", b"")] == [True, True, False]
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_a_query_returns_its_range_and_fails_at_any_damaged_byte(store, reverse):
+    store.write(WriteBatch(Applied(1), items={key: item(key) for key in (b"a", b"b", b"c", b"d")}, encrypts=True))
+    request, page = Query(start=b"b", end=b"d", reverse=reverse), PartitionPage()
+    assert run_slice(store, request, page, TABLE)
+    assert (page.items, page.size, page.last_key) == ([SECRET] * 2, 2 * len(SECRET), b"b" if reverse else b"c")
+    whole = stored(store, layout.ITEM + b"c")
+    flipped = (whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :] for at in range(len(whole)))
+    for damaged in (*flipped, whole[:5], item(b"c")):
+        overwrite(store, layout.ITEM + b"c", damaged)
+        with pytest.raises(codec.CorruptItem):
+            run_slice(store, request, PartitionPage(), TABLE)
+
+
+@pytest.mark.parametrize("index", [0, 1])
+def test_queries_page_as_in_a_plain_store(store, index):
+    plain, names = MemoryStore(), [b"%03d" % number for number in range(150)]
+    entries = {key: item(key) for name in names for number in (1, 2) if (key := layout.index_key(number, name))}
+    for each in (plain, store):
+        items = {name: item(name) for name in names}
+        each.write(WriteBatch(Applied(1), items=items, index_entries=entries, encrypts=each is store))
+    sizes = (0, 1, 3 * len(SECRET) - 1, 3 * len(SECRET))
+    for reverse, limit, max_bytes, end in product((False, True), (0, 1, 64, 148), sizes, (b"", b"002", b"066")):
+        request = Query(start=b"002", end=end, reverse=reverse, limit=limit, max_bytes=max_bytes, index=index)
+        ours, theirs, finished = PartitionPage(), PartitionPage(), False
+        while not finished:
+            finished = run_slice(plain, request, theirs, TABLE)
+            assert (run_slice(store, request, ours, TABLE), ours) == (finished, theirs)
 
 
 def test_a_reopened_store_names_its_keys_and_is_locked_without_them(tmp_path):
