@@ -90,7 +90,7 @@ class Catalog:
         self._take((*(each for each in self.tables if each.name != name), changed))
         return changed
 
-    async def delete_table(self, name: str) -> Table:
+    async def delete_table(self, name: str, _table_version: int = 0) -> Table:
         gone = self.topology.table_named(name)
         assert gone is not None
         self._take(tuple(each for each in self.tables if each is not gone))
