@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -17,17 +17,18 @@ from trizone.autoadmin.executor import Control
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyUnreachableError
-from trizone.cluster.encryption.key_states import NOT_FOUND, aws_managed_key
+from trizone.cluster.encryption.key_states import ACCESS_DENIED, DISABLED, INVALID_STATE, aws_managed_key
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
-from trizone.cluster.settings import AutoAdminSettings, SettingsError
+from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, AutoAdminSettings, SettingsError
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.table import DataKey, KeyRefusal, Table, TableKeys
 
 ROUND_S: Final = 1.0
 TABLES_PER_ROUND: Final = 16
 """How many existing tables get keys at a time. Each then rewrites its stores."""
+_WAITING: Final = "Encryption waits for these storage nodes to run with the setting of the key service"
 
 _log = logging.getLogger(__name__)
 
@@ -38,7 +39,7 @@ def service_setting(settings: AutoAdminSettings) -> str:
 
 
 class TableKeyControl:
-    """Without a `ring`, and until the cluster's feature level allows it, tables get no keys."""
+    """Without a `ring`, and until the cluster's feature level and its storage nodes allow it, tables get no keys."""
 
     def __init__(
         self,
@@ -71,20 +72,23 @@ class TableKeyControl:
         """The table with fresh keys, whatever keys it came with. Raises ApiError."""
         table = replace(wanted, encryption=None, key_refusal=None)
         try:
-            await self._check_like_others()
-            if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+            if not await self._gives_keys():
                 return table
             if inherits_key:
-                return replace(table, encryption=await self._wrapped(table, await self._inherited(table)))
+                return replace(table, encryption=await self._inherited(table))
             return await self._with_chosen_key(table)
         except (KeyRefusedError, KeyUnreachableError) as error:
             raise _api_error(error) from None
 
+    def check_nodes(self, new: Table) -> None:
+        """Raises ApiError if `new` would bring the cluster's first keys to a node that reports no key service."""
+        if new.encryption and (names := self._awaited_nodes(among=self._control.live())):
+            raise unavailable(_waiting_for(names))
+
     async def for_other_key(self, table: Table, key: str) -> Table | None:
         """The table under a key that a client chose; None if there is no key service. Raises ApiError."""
         try:
-            await self._check_like_others()
-            if self._ring is None or not self._control.topology.enabled(Feature.ENCRYPTION):
+            if not await self._gives_keys():
                 return None
             return await self._with_chosen_key(replace(table, sse_key=key))
         except (KeyRefusedError, KeyUnreachableError) as error:
@@ -107,6 +111,25 @@ class TableKeyControl:
             elif self._control.topology.enabled(Feature.ENCRYPTION):
                 await self._commit(self._new_states(ring))
                 await self._commit(await self._new_keys())
+
+    async def _gives_keys(self) -> bool:
+        """A cluster with plain tables stays plain until its nodes are ready. One without never gets a plain table."""
+        await self._check_like_others()
+        topology = self._control.topology
+        if self._ring is None or not topology.enabled(Feature.ENCRYPTION):
+            return False
+        return not (topology.tables and self._awaited_nodes(among=topology.nodes))
+
+    def _awaited_nodes(self, among: Iterable[int]) -> list[str]:
+        """The names of the nodes that keep the cluster from its first keys, which cannot be taken back."""
+        topology, seen = self._control.topology, self._control.view.nodes
+        if any(_all_keys(topology)):
+            return []
+        situation = self._control.situation()
+        holders = {place.node for partition in situation.in_use for place in partition.replicas}
+        needed = topology.nodes.keys() - ((situation.health.lost | situation.health.draining) - holders)
+        ready = {node for node, each in seen.items() if each.report.has_key_service}
+        return sorted(topology.nodes[node].name for node in needed.intersection(among) - ready)
 
     async def _check_like_others(self) -> None:
         """A member that started without the catalog could not check its settings. Raises KeyUnreachableError."""
@@ -144,19 +167,23 @@ class TableKeyControl:
         now, changes = self._clock.boottime(), list[KeyChange]()
         due = [each for each in _owners(self._control.topology) if _needs_keys(each)]
         self._retry_at = {each.id: self._retry_at.get(each.id, now) for each in due}
-        if not due:
+        if due and (names := self._awaited_nodes(among=self._control.topology.nodes)):
+            self._failure = _waiting_for(names)
+            return []
+        if not due or self._failure.startswith(_WAITING):
             self._failure = ""
         ready = sorted((each for each in due if self._retry_at[each.id] <= now), key=lambda t: self._retry_at[t.id])
         for table in ready[:TABLES_PER_ROUND]:
             try:
                 await self._check_like_others()
                 try:
-                    choice = await self._inherited(table)
+                    keys = await self._inherited(table)
                 except KeyRefusedError:
                     if table.encryption is not None:
                         raise
-                    choice = await self._master(""), ""  # a key's name alone never locks a table or keeps it plain
-                changes.append((table, await self._wrapped(table, choice), None))
+                    # A key's name alone never locks a table or keeps it plain.
+                    keys = await self._wrapped(table, await self._master(""), "")
+                changes.append((table, keys, None))
             except (KeyRefusedError, KeyUnreachableError) as error:
                 self._retry_at[table.id] = self._clock.boottime() + self._settings.key_check_interval
                 if not self._failure:
@@ -169,35 +196,41 @@ class TableKeyControl:
     async def _with_chosen_key(self, table: Table) -> Table:
         master = await self._master(table.sse_key)
         shown = table.sse_key and master
-        return replace(table, sse_key=shown, encryption=await self._wrapped(table, (master, shown)))
+        return replace(table, sse_key=shown, encryption=await self._wrapped(table, master, shown))
 
-    async def _inherited(self, table: Table) -> tuple[str, str]:
-        """The master for a key that comes from a backup, another region or the time before encryption, and that key.
+    async def _inherited(self, table: Table) -> TableKeys:
+        """Keys under a key that comes from a backup, another region or the time before encryption.
 
-        It may be made up or of another region. Then the default key takes its place, unless it is a replica's own.
+        It may be made up, or of another region or account. Then the table keeps its master or gets the default one,
+        unless the key is a replica's own.
         """
-        if table.replica_keys.get(table.region, "") == table.sse_key:
-            return await self._master(table.sse_key), table.sse_key
-        if f":kms:{self._settings.region}:" in table.sse_key:
+        key = table.sse_key
+        is_chosen = table.replica_keys.get(table.region, "") == key
+        if is_chosen or f":kms:{self._settings.region}:" in key:
             try:
-                return await self._master(table.sse_key), table.sse_key
+                return await self._wrapped(table, await self._master(key), key)
             except KeyRefusedError as error:
-                if error.code != NOT_FOUND:
+                if is_chosen or await self._may_pass(error, key):
                     raise
-        return await self._master(""), table.sse_key
+        return await self._wrapped(table, table.encryption.master if table.encryption else await self._master(""), key)
+
+    async def _may_pass(self, error: KeyRefusedError, key: str) -> bool:
+        """Whether the refused key is one that the operator can make usable."""
+        if error.code == ACCESS_DENIED:
+            return _account(key) in (DEFAULT_ACCOUNT_ID, _account(await self._master("")))
+        return error.code in (DISABLED, INVALID_STATE)
 
     async def _master(self, key: str) -> str:
         """The default key also serves as the AWS managed key."""
         assert self._ring is not None
         return await self._ring.service.describe("" if key == aws_managed_key(key) else key)
 
-    async def _wrapped(self, table: Table, choice: tuple[str, str]) -> TableKeys:
-        """The table's data keys and a new one, under the chosen master."""
+    async def _wrapped(self, table: Table, master: str, chosen: str) -> TableKeys:
+        """The table's data keys and a new one, under the `master` that stands for the key `chosen`."""
         assert self._ring is not None
-        service, old, (master, chosen) = self._ring.service, table.encryption, choice
+        service, old = self._ring.service, table.encryption
         plain = [await service.unwrap(old.master, each.wrapped, old.context) for each in old.data_keys] if old else []
-        account = "".join(master.split(":")[4:5])
-        context = {"aws:dynamodb:tableName": _name(table), "aws:dynamodb:subscriberId": account}
+        context = {"aws:dynamodb:tableName": _name(table), "aws:dynamodb:subscriberId": _account(master)}
         data_keys = [
             DataKey(number, await service.wrap(master, key, context))
             for number, key in enumerate([*plain, self._random.bytes(DATA_KEY_BYTES)], 1)
@@ -218,6 +251,14 @@ def _needs_keys(table: Table) -> bool:
     if table.encryption is None:
         return True
     return table.encryption.chosen != table.sse_key and not (table.key_refusal or table.deleted_name)
+
+
+def _waiting_for(nodes: list[str]) -> str:
+    return f"{_WAITING}: {', '.join(nodes)}."
+
+
+def _account(arn: str) -> str:
+    return "".join(arn.split(":")[4:5])
 
 
 def _name(table: Table) -> str:

@@ -7,17 +7,11 @@ from types import MappingProxyType
 
 from trizone.cluster.clients.catalog import CatalogClient
 from trizone.cluster.encryption.key_states import AWS_KEY, DISABLED, kms_error_text
-from trizone.dynamo.errors import ApiError, resource_not_found
+from trizone.cluster.requests.call import TableLockedError
+from trizone.dynamo.errors import resource_not_found
 from trizone.dynamo.table import KeyRefusal, Table
 
 _UNUSABLE = ("CREATING", "DELETING")
-
-
-class TableLockedError(ApiError):
-    """The table's key is refused. Clients get a ValidationException, but the condition passes."""
-
-    def __init__(self, refusal: KeyRefusal) -> None:
-        super().__init__("ValidationException", refusal.message)
 
 
 class RouterCatalog(CatalogClient):
@@ -54,7 +48,7 @@ class RouterCatalog(CatalogClient):
         if (table.key_refusal or self.disabled_keys) and (refusal := self.key_refusal(table)):
             if table.key_refusal and self.watching:  # no node is asked, so none would show that the watch has stalled
                 self._refresh_soon()
-            raise TableLockedError(refusal)
+            raise TableLockedError(refusal.message)
         return table
 
 

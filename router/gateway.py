@@ -18,12 +18,12 @@ from msgspec.structs import replace
 
 from trizone.cluster.monitoring import request_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
-from trizone.cluster.requests.call import PartitionSplitError
+from trizone.cluster.requests.call import PartitionSplitError, TableLockedError
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
-from trizone.dynamo.errors import ApiError, internal, overloaded, unknown_operation
+from trizone.dynamo.errors import ApiError, in_doubt, internal, overloaded, unknown_operation
 from trizone.dynamo.table import Table
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
@@ -388,6 +388,8 @@ class _RequestHandler:
         self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
 
     def fail(self, error: ApiError) -> None:
+        if self.replans and isinstance(error, TableLockedError) and self.operation.may_write:
+            error = in_doubt(error.message)  # an earlier plan may have written
         self._answer(self.protocol.encode_error(error, self.request_id, self._gateway._arns), error.type, error.message)
 
     def fail_unexpectedly(self) -> None:

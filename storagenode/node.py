@@ -320,6 +320,7 @@ class StorageNode:
             self.feeds.indexes,
             self._seams.cpu,
             lambda: self.plain.is_gone,
+            has_key_service=self._seams.ring is not None,
         )
         self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
         admin = AdminClient(transport, settings.auto_admins)

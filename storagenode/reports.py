@@ -76,8 +76,10 @@ class Reports:
         propagation: Propagation,
         cpu: Callable[[], CpuUse] = CpuUse,
         is_encrypted: Callable[[], bool] = lambda: False,
+        *,
+        has_key_service: bool = False,
     ) -> None:
-        self._is_encrypted = is_encrypted
+        self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
         self._cpu = cpu
         self.replicas = ReplicaReports(clock, replicas, propagation)
         self._identity = identity
@@ -104,6 +106,7 @@ class Reports:
             trash_bytes=self._space.trash_bytes,
             short_of_space=self._space.short,
             encrypted=self._is_encrypted(),
+            has_key_service=self._has_key_service,
             replicas=self.replicas.reports(None if news is None else news.changed),
             partial=news is not None,
             gone=() if news is None else news.gone,

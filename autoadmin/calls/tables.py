@@ -118,16 +118,17 @@ class Tables:
 
     async def _create(self, request: admin_pb2.TableRequest) -> Reply:
         wanted = decode_table(request.definition)
-        is_new = not _is_made(self._control.topology, wanted)
+        is_new = not (_is_made(self._control.topology, wanted) or self._control.topology.table_named(wanted.name))
         if is_new:
             wanted = await self._keys.for_new_table(wanted, inherits_key=request.inherits_key)
 
         def make(catalog: Catalog) -> CatalogChange | None:
             if _is_made(catalog.topology, wanted):
                 return None
+            check_new_table(catalog.topology, wanted)
             if not is_new:
                 raise internal("The table was deleted while it was being made.")
-            check_new_table(catalog.topology, wanted)
+            self._keys.check_nodes(wanted)
             placements, *of_indexes = self._place(catalog, wanted, wanted.global_indexes, with_table=True)
             change = with_new_table(catalog, wanted, placements, of_indexes)
             has_record = request.HasField("record")

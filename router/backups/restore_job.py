@@ -42,7 +42,8 @@ def while_loading(definition: Table) -> Table:
 async def run_restore(run: JobRun) -> None:
     """Create the table, fill it from the checkpoint on, and open it."""
     context, restore = run.context, run.job.details(Restore)
-    if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, while_loading(restore.definition))).loading:
+    wanted = while_loading(restore.definition)
+    if run.checkpoint < ALL_KEYS.high and (table := await create_table(run, wanted, inherits_key=True)).loading:
         earliest_end = context.clock.boottime() + RESTORE_MIN_S
         await _fill(run, table, restore.archived)
         await _await_indexes(context, context.table(run.job.table))

@@ -10,11 +10,11 @@ from trizone.dynamo.table import Table, encode_table
 from trizone.router.jobs.run import JobFailedError, JobRun
 
 
-async def create_table(run: JobRun, definition: Table) -> Table:
+async def create_table(run: JobRun, definition: Table, *, inherits_key: bool = False) -> Table:
     """The job's table, created on the first call. Auto-admin recognises a repeated creation by its `table_id`."""
     if not run.job.table:
         try:
-            created = await run.context.catalog.changes.create_table(definition)
+            created = await run.context.catalog.changes.create_table(definition, inherits_key=inherits_key)
         except ApiError as error:
             if error.type == "ResourceInUseException":
                 raise JobFailedError("TableAlreadyExists", "Table already exists") from None

@@ -12,8 +12,8 @@ from typing import Any, Final, TypeVar
 
 import orjson
 
+from trizone.cluster.requests.call import TableLockedError
 from trizone.dynamo.errors import ApiError, unavailable
-from trizone.router.catalog import TableLockedError
 from trizone.router.context import RequestContext
 from trizone.router.stacks.losses import TableLoss
 from trizone.router.stacks.model import StackResource

@@ -190,6 +190,11 @@ MAY_REPEAT = f"{OUTCOME_UNKNOWN} A retry may apply it twice."
 """In place of that, for a table with strong consistency, which does not recognize a retry."""
 
 
+def in_doubt(reason: str) -> ApiError:
+    """A write was refused for this reason, but an earlier try of it may have been applied."""
+    return unavailable(f"{reason.rstrip('.')}. {OUTCOME_UNKNOWN}")
+
+
 def overloaded(*, may_have_written: bool) -> ApiError:
     """`ServiceUnavailable` (503) for lack of capacity. DynamoDB has no such case, so the text is ours."""
     outcome = OUTCOME_UNKNOWN if may_have_written else "The request was refused and changed nothing."

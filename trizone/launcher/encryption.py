@@ -20,17 +20,18 @@ SUFFIX = ".encryption-keys"
 def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOptions) -> ClusterFile:
     """The cluster with its usable key file, if it is encrypted or is to be. Raises CommandError."""
     named = options.encryption_key_file or options.settings.get(SETTING)
-    if not (options.encrypt or named or cluster.encryption_key):
+    root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
+    known = cluster if cluster.encryption_key or named else _encrypted_region(root) or cluster
+    if not (options.encrypt or named or known.encryption_key):
         return cluster
     if options.settings.get("kms_endpoint"):
         if named:
             raise CommandError("Set either encryption_key_file or kms_endpoint.")
         return cluster  # auto-admin knows which service the tables need
-    root = directory.path.parent if (directory.path.parent / REGIONS_FILE).exists() else directory.path
-    path = Path(named or cluster.encryption_key_file or _default_path(root, cluster, options)).absolute()
+    path = Path(named or known.encryption_key_file or _default_path(root, cluster, options)).absolute()
     if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(root)):
         raise CommandError(f"The encryption key file {path} must not lie in the data directory, which it encrypts.")
-    if cluster.encryption_key and not os.path.exists(path):
+    if known.encryption_key and not os.path.exists(path):
         raise CommandError(
             f"The cluster in {directory} is encrypted, and its key file {path} is missing. Its data cannot be read "
             "without that file: put it back, or name its place with --encryption-key-file."
@@ -41,22 +42,24 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
         default_key = read_keys(path)[0].id
     except KeyFileError as error:
         raise CommandError(str(error)) from None
-    if cluster.encryption_key not in ("", default_key):
+    if known.encryption_key not in ("", default_key):
         raise CommandError(
-            f"{path} is not the key file of the cluster in {directory}, which has the key {cluster.encryption_key}; "
+            f"{path} is not the key file of the cluster in {directory}, which has the key {known.encryption_key}; "
             "name that file with --encryption-key-file."
         )
     return replace(cluster, encryption_key_file=str(path), encryption_key=default_key)
 
 
-def _default_path(root: Path, cluster: ClusterFile, options: UpOptions) -> Path:
+def _encrypted_region(root: Path) -> ClusterFile | None:
     """The regions of one data directory share a file, so that each can restore the backups of the others."""
+    regions = [each.cluster() for each in clusters_in(root)] if any(root.glob("*/cluster.json")) else []
+    encrypted = [each for each in regions if each is not None and each.encryption_key]
+    return max(encrypted, key=lambda each: os.path.exists(each.encryption_key_file), default=None)
+
+
+def _default_path(root: Path, cluster: ClusterFile, options: UpOptions) -> Path:
     if options.ephemeral:
         return root.parent / f"cluster{SUFFIX}"
-    regions = clusters_in(root) if any(root.glob("*/cluster.json")) else []
-    for other in filter(None, (each.cluster() for each in regions)):
-        if os.path.exists(other.encryption_key_file):
-            return Path(other.encryption_key_file)
     if options.container:
         raise CommandError(
             "A key file inside the container would be lost with it, and the data too: mount another volume, and name a "

@@ -62,10 +62,16 @@ def with_newer_settings(here: Table, told: Table) -> Table:
 
 
 def _key(here: Table, told: Table) -> str:
-    """A region with a key of its own neither takes the key of another nor passes its own on."""
+    """A region with a key of its own neither takes the key of another nor passes its own on.
+
+    A key service has no keys of other regions, so such a key does not replace one that it may have.
+    """
     own = told.replica_keys.get(here.region)
     if own is not None and own != here.replica_keys.get(here.region):
         return own
+    local = f":kms:{here.region}:"
+    if here.encryption and local in here.sse_key and told.sse_key and local not in told.sse_key:
+        return here.sse_key
     return here.sse_key if own is not None or told.region in told.replica_keys else told.sse_key
 
 

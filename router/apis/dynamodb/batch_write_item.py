@@ -11,10 +11,10 @@ import orjson
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
-from trizone.cluster.requests.call import StalePlanError
+from trizone.cluster.requests.call import StalePlanError, TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.errors import ApiError, in_doubt, validation
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_key
@@ -225,6 +225,8 @@ def _distribute(
             result = next(replies)
             if result is not _DONE and (isinstance(result, ApiError) or result.HasField("failure")):
                 error = result if isinstance(result, ApiError) else failure(result)
+                if isinstance(error, TableLockedError) and not all(isinstance(r, TableLockedError) for r in results):
+                    raise in_doubt(error.message)  # other members may be written
                 if not retryable(error):
                     raise error
                 last_error = error

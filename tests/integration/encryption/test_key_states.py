@@ -1,9 +1,13 @@
 """Keys of a key file and the fault key-disabled, as clients see them."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
+from msgspec.structs import replace
 
+from tests.integration.backups.calls import back_up
 from tests.support.encrypted_tables import (
     INACCESSIBLE,
     ITEM,
@@ -21,26 +25,11 @@ from trizone import Cluster
 from trizone.__main__ import main
 from trizone.client.cluster_client import ClusterClient
 from trizone.client.target import parse_endpoint
+from trizone.router.backups import restores
 
 DISABLED = "KMS key disabled error: com.amazonaws.services.kms.model.DisabledException: "
 STREAM = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}
 OTHER = "eu-west-1"
-
-
-@pytest.fixture
-def key_file(tmp_path):
-    path = tmp_path / "keys"
-    for name in ([], ["mine"], ["spare"]):
-        assert main(["key", "create", *name, "--file", str(path)]) == 0
-    return path
-
-
-@pytest.fixture
-def key(key_file):
-    def run(*words):
-        assert main(["key", *words, "--file", str(key_file)]) == 0
-
-    return run
 
 
 @pytest.fixture
@@ -148,6 +137,8 @@ def test_a_lost_key_file_is_no_disabled_key(cluster, key_file):
     assert described(client, "orders")["TableStatus"] == "ACTIVE"
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*The key service is unreachable"):
         create(client, "another")
+    with pytest.raises(ClientError, match="ResourceInUseException"):
+        create(client, "orders")
     away.rename(key_file)
     eventually(lambda: not status_of(cluster).encryption.problem)
 
@@ -159,21 +150,6 @@ def test_a_wrong_key_file_gives_no_table_its_keys(cluster, key_file, tmp_path):
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*lacks the key"):
         create(client, "another")
     assert client.list_tables()["TableNames"] == ["orders"]
-
-
-def test_a_trigger_waits_for_the_key_and_misses_nothing(cluster, key):
-    create(client := cluster.client(), "orders", "alias/mine", **STREAM)
-    seen = []
-    cluster.triggers.add("orders", lambda event, _: seen.extend(event["Records"]))
-    client.put_item(TableName="orders", Item=ITEM | {"n": {"N": "1"}})
-    eventually(lambda: seen)
-    key("disable", "mine")
-    await_status(client, "orders", INACCESSIBLE)
-    key("enable", "mine")
-    await_status(client, "orders", "ACTIVE")
-    await_items(client, "orders")
-    client.put_item(TableName="orders", Item={"id": {"S": "2"}})
-    eventually(lambda: {each["dynamodb"]["Keys"]["id"]["S"] for each in seen} == {"1", "2"})
 
 
 def test_a_temporary_key_encrypts_and_a_missing_file_is_an_error(tmp_path):
@@ -209,3 +185,34 @@ def test_a_replicas_disabled_key_stops_only_its_region(key_file, key):
         eventually(lambda: described(there, "orders")["SSEDescription"]["KMSMasterKeyArn"] == resolved)
         key("disable", "mine")
         await_status(there, "orders", INACCESSIBLE)
+
+
+@pytest.mark.slow
+def test_a_key_chosen_in_one_region_leaves_the_other_its_own(key_file):
+    with Cluster(encrypt=key_file, settings=QUICK, other_regions=[OTHER]) as cluster:
+        here, there = cluster.client(), cluster.client(region=OTHER)
+        own, before = create(here, "orders", "alias/mine", **STREAM)["SSEDescription"], keys_of(cluster, "orders")
+        here.update_table(TableName="orders", ReplicaUpdates=[{"Create": {"RegionName": OTHER}}])
+        eventually(lambda: described(here, "orders")["Replicas"][0]["ReplicaStatus"] == "ACTIVE")
+        there.update_table(TableName="orders", SSESpecification=under("alias/spare"))
+        other = described(there, "orders")["SSEDescription"]
+        for one, two, is_on in ((there, here, True), (here, there, False)):
+            units = {"ReadCapacityUnits": 9, "WriteCapacityUnits": 9 if is_on else 11}
+            one.update_table(TableName="orders", ProvisionedThroughput=units)
+            eventually(lambda: units.items() <= described(two, "orders")["ProvisionedThroughput"].items())  # noqa: B023
+        assert [described(each, "orders")["SSEDescription"] for each in (here, there)] == [own, other]
+        assert keys_of(cluster, "orders") == before
+
+
+def test_a_restore_job_that_creates_its_table_replaces_a_made_up_key(key_file, tmp_path, monkeypatch):
+    """As in a restore of the whole cluster, the job exists before its table."""
+    made_up, restored_table = "arn:aws:kms:us-east-1:000000000000:key/made-up", restores.restored_table
+    monkeypatch.setattr(restores, "_create_table", AsyncMock())
+    monkeypatch.setattr(restores, "restored_table", lambda *given: replace(restored_table(*given), sse_key=made_up))
+    with Cluster(encrypt=key_file, settings={"archive": (tmp_path / "archive").as_uri()}) as cluster:
+        create(client := cluster.client(), "orders")
+        backup = back_up(client, "orders")
+        eventually(lambda: "AVAILABLE" in str(client.describe_backup(BackupArn=backup)))
+        client.restore_table_from_backup(TargetTableName="copy", BackupArn=backup)
+        await_items(client, "copy")
+        assert keys_of(cluster, "copy").master == keys_of(cluster, "orders").master

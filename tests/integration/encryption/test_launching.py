@@ -67,6 +67,16 @@ def test_regions_share_a_key_file(tmp_path):
     assert main(["key", "create", "mine", "--data", str(data)]) == 0
 
 
+def test_a_later_region_is_encrypted_too_and_gets_no_fresh_key(tmp_path):
+    (data := tmp_path / "data").mkdir()
+    (data / REGIONS_FILE).write_text("{}")
+    first = found(data / "a", encrypt=True)
+    assert found(data / "b").encryption_key == first.encryption_key
+    Path(first.encryption_key_file).unlink()
+    with pytest.raises(CommandError, match="is missing"):
+        found(data / "c", encrypt=True)
+
+
 @pytest.mark.slow
 def test_an_existing_cluster_is_encrypted_and_a_made_up_key_locks_nothing(tmp_path):
     place = ("--data", str(tmp_path / "data"))

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
+from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.harness.keys import DEFAULT_KEY, OTHER_KEYS, REFUSED
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import PADDING, SMALL, TABLE, run
@@ -228,7 +229,70 @@ async def encrypted_in_place(made):
     made.check()
 
 
+def keys_control(made):
+    return made.cluster.auto_admin.service.keys
+
+
+def has_keys(made):
+    return [bool(each.table.encryption) for each in topology_of(made.cluster).tables.values()]
+
+
+def create(made, key):
+    chosen = {"SSESpecification": {"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": key}}
+    return made.client.call("CreateTable", table_definition(SECRET) | chosen)
+
+
+async def auto_admin_first(made):
+    """It has the setting before the nodes, and the last of them is down for a while."""
+    cluster, last = made.cluster, made.cluster.nodes[-1]
+    await made.start()
+    cluster.keys.configured = True
+    await restart([cluster.auto_admin], power_lost=False)
+    await asyncio.sleep(3.0)
+    assert not (await create(made, KEY)).error
+    assert await made.put(1)
+    await restart(cluster.nodes[:-1], power_lost=False)
+    await last.crash()
+    await asyncio.sleep(5.0)
+    assert not any(has_keys(made))
+    assert keys_control(made).problem.endswith(f": {last.name}.")
+    last.start()
+    await until(made, lambda: all(has_keys(made)) and not keys_control(made).problem)
+    await made.settle()
+    await made.check_items()
+
+
+async def first_table_before_the_nodes(made):
+    """It is neither plain nor given to nodes that cannot read it."""
+    cluster = made.cluster
+    cluster.start()
+    await asyncio.sleep(3.0)
+    cluster.keys.configured = True
+    await restart([cluster.auto_admin], power_lost=False)
+    await asyncio.sleep(3.0)
+    assert await create(made, KEY) is None
+    assert not has_keys(made)
+    await restart(cluster.nodes, power_lost=False)
+    await asyncio.sleep(3.0)
+    assert not (await create(made, KEY)).error
+    assert has_keys(made) == [True]
+
+
+async def key_of_another_account(made):
+    """A table from the time before encryption names it, and the service denies it."""
+    cluster, foreign = made.cluster, "arn:aws:kms:us-east-1:111122223333:key/theirs"
+    await made.start()
+    assert not (await create(made, foreign)).error
+    cluster.keys.configured, cluster.keys.denied = True, {foreign}
+    await restart([*cluster.nodes, cluster.auto_admin], power_lost=False)
+    await asyncio.sleep(10.0)
+    assert (all(has_keys(made)), keys_control(made).problem) == (True, "")
+
+
 STORIES = (
+    auto_admin_first,
+    first_table_before_the_nodes,
+    key_of_another_account,
     replicas_agree,
     disabled_over_restarts,
     disabled_while_running,

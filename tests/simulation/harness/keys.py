@@ -26,6 +26,7 @@ class SimulatedKeys:
     def __init__(self, random: Random) -> None:
         self.configured = False
         self.disabled: set[str] = set()
+        self.denied: set[str] = set()
         self.cut_off: set[str] = set()
         self.random = random
 
@@ -51,6 +52,8 @@ class _Connection:
             raise KeyUnreachableError("The key service does not answer.")
         if (master := key or DEFAULT_KEY) in self._keys.disabled:
             raise KeyRefusedError("DisabledException", f"{master} is disabled.")
+        if master in self._keys.denied:
+            raise KeyRefusedError("AccessDeniedException", "It is not yours.")
         return master
 
     async def wrap(self, master: str, plain: bytes, _context: Mapping[str, str]) -> bytes:

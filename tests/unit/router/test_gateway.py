@@ -16,6 +16,7 @@ from tests.support.fakes.gateway import gateway_of, with_plans
 from tests.support.fakes.router import ManualClock, settle, table
 from tests.support.fakes.router_http import Client, HttpAnswer, post
 from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.deadlines import ClientDeadlines
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import storage_pb2
@@ -61,14 +62,14 @@ class Counted:
 
 
 class Front:
-    """A client's connection to a gateway with one operation, Scan."""
+    """A client's connection to a gateway whose Scan and PutItem have one plan."""
 
     def __init__(self, scan: Planner, **settings: Any) -> None:
         self.executor = Executor()
         self.counted = Counted()
         self.clock = ManualClock()
         self.gateway = gateway_of(
-            [with_plans(DYNAMODB, {"Scan": scan}), with_plans(STREAMS, {})],
+            [with_plans(DYNAMODB, {"Scan": scan, "PutItem": scan}), with_plans(STREAMS, {})],
             executor=self.executor,
             clock=self.clock,
             observer=self.counted,
@@ -351,6 +352,16 @@ def test_a_plan_that_has_become_stale_is_made_again_with_the_same_operation_id()
     assert front.client.answer.status == 200
     assert len(seen) == 2
     assert len(set(seen)) == 1
+
+
+@pytest.mark.parametrize(("name", "status"), [("PutItem", 503), ("Scan", 400)])
+def test_a_lock_after_a_stale_plan_leaves_a_write_in_doubt(name, status) -> None:
+    front = Front(single(lambda _: b"{}"))
+    body = b'{"TableName": "abc", "Item": {}}' if name == "PutItem" else SCAN
+    front.client.send(post(body, "1.1", X_Amz_Target=f"DynamoDB_20120810.{name}"))
+    front.executor.done[0](StalePlanError())
+    front.executor.done[1](TableLockedError("disabled"))
+    assert (front.client.answer.status, b"outcome is unknown" in front.client.answer.body) == (status, status == 503)
 
 
 def test_a_plan_that_stays_stale_is_given_up() -> None:

@@ -138,7 +138,10 @@ class KeyRing:
         await asyncio.wait([self._check_soon(first)])
         if first.keys.master not in self._unreachable:
             is_refused = before is None and first.error is not None
-            others = [each for each in entries if each is not first]
+            is_shared = first.error is not None and first.error.is_of_whole_key
+            others = [
+                each for each in entries if each is not first and not (is_shared and _alike(each.error, first.error))
+            ]
             if tasks := [self._check_soon(each) for each in others if is_refused or each.error or not each.is_complete]:
                 await asyncio.wait(tasks)
 
@@ -173,8 +176,15 @@ class KeyRing:
         self._unreachable.pop(keys.master, None)
         if error is None:
             entry.plain = known
-        if keys is entry.keys and (error is None or entry.error is None or entry.error.code != error.code):
+        if keys is entry.keys and not _alike(entry.error, error):
             entry.error = error
+
+
+def _alike(one: KeyRefusedError | None, other: KeyRefusedError | None) -> bool:
+    """Whether both are the same refusal. Their texts differ in the request id."""
+    return (
+        one is not None and other is not None and (one.code, one.is_of_whole_key) == (other.code, other.is_of_whole_key)
+    )
 
 
 def key_ring_of(settings: Settings, clock: Clock, random: RandomSource) -> KeyRing | None:

@@ -11,11 +11,14 @@ DATA_KEY_BYTES: Final = 32
 
 
 class KeyRefusedError(Exception):
-    """The service has decided that a key must not be used. The text is DynamoDB's, and `code` is that of AWS KMS."""
+    """The service has decided that a key must not be used. The text is DynamoDB's, and `code` is that of AWS KMS.
 
-    def __init__(self, code: str, reason: str, request_id: str = "") -> None:
+    Unless it `is_of_whole_key`, other tables may still use the key.
+    """
+
+    def __init__(self, code: str, reason: str, request_id: str = "", *, is_of_whole_key: bool = True) -> None:
         super().__init__(kms_error_text(code, reason, request_id))
-        self.code = code
+        self.code, self.is_of_whole_key = code, is_of_whole_key
 
 
 class KeyUnreachableError(Exception):

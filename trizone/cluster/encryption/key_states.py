@@ -9,6 +9,7 @@ AWS_KEY: Final = "alias/aws/dynamodb"
 DISABLED: Final = "DisabledException"
 NOT_FOUND: Final = "NotFoundException"
 INVALID_STATE: Final = "KMSInvalidStateException"
+ACCESS_DENIED: Final = "AccessDeniedException"
 INACCESSIBLE: Final = "INACCESSIBLE_ENCRYPTION_CREDENTIALS"
 _URL_NAMESPACE: Final = bytes.fromhex("6ba7b8119dad11d180b400c04fd430c8")  # RFC 9562
 

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyUnreachableError, no_such_key
-from trizone.cluster.encryption.key_states import DISABLED, INVALID_STATE, NOT_FOUND
+from trizone.cluster.encryption.key_states import ACCESS_DENIED, DISABLED, INVALID_STATE, NOT_FOUND
 from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.signing import SigningKey, signed_headers
@@ -18,7 +18,7 @@ from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, Settings
 CALL_S: Final = 3.0
 STATE_KEPT_S: Final = 0.5
 """Unwrapping the keys of many tables asks for the state of their master key only once in this time."""
-REFUSALS: Final = (DISABLED, NOT_FOUND, INVALID_STATE, "AccessDeniedException", "InvalidKeyUsageException")
+REFUSALS: Final = (DISABLED, NOT_FOUND, INVALID_STATE, ACCESS_DENIED, "InvalidKeyUsageException", "InvalidArnException")
 """The errors that are about the key. All others, such as throttling or a wrong signature, decide nothing."""
 _STATES: Final = {
     "Disabled": (DISABLED, "is disabled."),
@@ -124,9 +124,11 @@ class KmsService:
             failure = _KmsFailure()
         code, reason = failure.type.rpartition("#")[2][:100], (failure.message or failure.capitalized or "")[:500]
         request_id = answer.headers.get("x-amzn-requestid", "")[:100]
-        if answer.status >= 500 or code not in REFUSALS:
+        names_only_key = operation == "DescribeKey"  # the others have a context, on which a policy may depend
+        if answer.status >= 500 or not (code in REFUSALS or (names_only_key and code == "ValidationException")):
             said = f"{code or f'status {answer.status}'} {reason}".strip().rstrip(".")
             return KeyUnreachableError(f"{self._client.url} answered {operation} with {said}.")
         if code == NOT_FOUND:
             return no_such_key(key, request_id)
-        return KeyRefusedError(code, f"{key} is disabled." if code == DISABLED else reason, request_id)
+        reason = f"{key} is disabled." if code == DISABLED else reason
+        return KeyRefusedError(code, reason, request_id, is_of_whole_key=names_only_key or code != ACCESS_DENIED)

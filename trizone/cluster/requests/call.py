@@ -116,6 +116,13 @@ class DiskFullError(ApiError):
         super().__init__("ServiceUnavailable", detail or short, status=503)
 
 
+class TableLockedError(ApiError):
+    """The table's key is refused. Clients get a ValidationException, but the condition passes."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("ValidationException", message)
+
+
 class StalePlanError(ApiError):
     """The table changed after planning, and the catalog now has the change. Plan again with the same operation ids, or
     return this error to the client, whose SDK retries it.

@@ -14,9 +14,9 @@ from typing import Protocol, TypeAlias, TypeVar
 import msgspec
 
 from trizone.cluster.catalog.topology import Partition
-from trizone.cluster.requests.call import DiskFullError
+from trizone.cluster.requests.call import DiskFullError, TableLockedError
 from trizone.cluster.wire import common_pb2
-from trizone.dynamo.errors import ApiError, unavailable, validation
+from trizone.dynamo.errors import ApiError, in_doubt, unavailable
 
 PAUSE_MIN = 0.020
 PAUSE_MAX = 0.100
@@ -220,9 +220,9 @@ def after_refusal(
     sent.tries.keyless = sent.tries.keyless + 1 if refusal.reason == _Reason.KEY_UNAVAILABLE else 0
     match refusal.reason:
         case _Reason.KEY_REFUSED:  # a ValidationException promises that nothing was written
-            return Fail(unavailable(refusal.detail) if sent.may_have_written else validation(refusal.detail))
+            return Fail(in_doubt(refusal.detail) if sent.may_have_written else TableLockedError(refusal.detail))
         case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
-            return Fail(unavailable(refusal.detail))
+            return Fail(in_doubt(refusal.detail) if sent.may_have_written else unavailable(refusal.detail))
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:

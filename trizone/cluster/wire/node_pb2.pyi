@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "short_of_space", "encrypted", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -19,6 +19,7 @@ class Report(_message.Message):
     TRASH_BYTES_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
+    HAS_KEY_SERVICE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     DROPPED_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     HEARD_NODES_FIELD_NUMBER: _ClassVar[int]
@@ -38,6 +39,7 @@ class Report(_message.Message):
     trash_bytes: int
     short_of_space: bool
     encrypted: bool
+    has_key_service: bool
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     dropped_replicas: _containers.RepeatedScalarFieldContainer[int]
     heard_nodes: _containers.RepeatedScalarFieldContainer[int]
@@ -47,7 +49,7 @@ class Report(_message.Message):
     cpu_busy: float
     cpu_spare: float
     supported_level: int
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., encrypted: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., short_of_space: bool = ..., encrypted: bool = ..., has_key_service: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: bool = ..., partial: bool = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ...) -> None: ...
 
 class JobProgress(_message.Message):
     __slots__ = ("job", "done", "total", "finished", "checkpoint")

@@ -18,9 +18,10 @@ class Service:
     """Wraps nothing, and fails for the masters in `errors`."""
 
     def __init__(self):
-        self.errors, self.running, self.peak = {}, 0, 0
+        self.errors, self.running, self.peak, self.calls = {}, 0, 0, 0
 
     async def unwrap(self, master, wrapped, _context):
+        self.calls += 1
         self.running += 1
         self.peak = max(self.peak, self.running)
         await asyncio.sleep(0)
@@ -95,3 +96,19 @@ async def test_an_older_schema_uses_the_newest_wrapping_but_its_own_last_key(rin
     newer = await ring.load(keys(master="second", count=2))
     assert ring.refusal(keys()) is None
     assert [each.seal(b"", b"")[1] for each in (ring.cipher(keys()), newer)] == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("error", "calls"), [(REFUSED, 1), (KeyRefusedError("AccessDeniedException", "No.", is_of_whole_key=False), 50)]
+)
+async def test_a_round_asks_once_about_a_key_that_is_refused_as_a_whole(error, calls):
+    ring, tables = KeyRing(Service(), SystemClock(), SystemRandom(), 3600), [keys(str(each)) for each in range(50)]
+    ring.service.errors["first"] = error
+    await until(lambda: all(list(map(ring.refusal, tables))))
+    ring.service.calls = 0
+    await ring._check_group(list(ring._entries.values()))
+    assert ring.service.calls == calls
+    ring.service.errors.clear()
+    await ring._check_group(list(ring._entries.values()))
+    assert all(map(ring.cipher, tables))
+    await ring.close()

@@ -22,6 +22,7 @@ from trizone.cluster.requests.routing import (
     after_refusal,
 )
 from trizone.cluster.wire import common_pb2
+from trizone.dynamo.errors import OUTCOME_UNKNOWN
 
 Refusal = common_pb2.Refusal
 PLACE = partition(1, ZERO, ONES, preferred=2)
@@ -175,7 +176,8 @@ def test_a_refused_key_fails_at_once_and_never_denies_a_write_that_may_be_there(
     sent = SentVersions(1, 0, RetryCounts(), may_have_written=may_have_written)
     found = after_refusal(Routes(), PLACE, 2, Refusal(reason=Refusal.KEY_REFUSED, detail="disabled"), sent, now=0.0)
     assert isinstance(found, Fail)
-    assert (found.error.type, found.error.message) == (error, "disabled")
+    text = f"disabled. {OUTCOME_UNKNOWN}" if may_have_written else "disabled"
+    assert (found.error.type, found.error.message) == (error, text)
 
 
 def test_replicas_without_keys_are_tried_in_turn_until_none_has_had_them_for_a_while() -> None:

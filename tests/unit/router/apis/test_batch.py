@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.fakes.router import table
 from tests.support.fakes.router_plans import PlanCatalog, PlanExecutor, answer, context, failed, refusal
+from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
@@ -124,6 +125,17 @@ async def test_a_changed_table_plans_the_whole_batch_again() -> None:
     for operation, body in ((batch_get_item, get(hash=keys("a"))), (batch_write_item, write(hash=[put(keys("a")[0])]))):
         with pytest.raises(StalePlanError):
             await answer(operation.plan, body, lambda _: StalePlanError())
+
+
+@pytest.mark.parametrize(("locked", "status"), [({0}, 503), ({0, 1}, 400)])
+async def test_a_lock_denies_a_batch_only_if_nothing_was_written(locked, status) -> None:
+    numbers, written = iter(range(2)), storage_pb2.Reply(write=storage_pb2.WriteReply())
+    body = write(hash=[put(each) for each in keys("a", "b")])
+    with pytest.raises(ApiError) as raised:
+        await answer(
+            batch_write_item.plan, body, lambda _: TableLockedError("no") if next(numbers) in locked else written
+        )
+    assert raised.value.status == status
 
 
 MANY = [f"k{i}" for i in range(60)]
