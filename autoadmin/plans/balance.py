@@ -24,7 +24,7 @@ def plan_balance(situation: Situation, budget: Budget) -> Iterator[AddReplica]:
 
     Balancing pauses during repairs, because they change the loads.
     """
-    if budget.planned or any(partition.change in URGENCY for partition in situation.in_use):
+    if budget.planned or any(each.change in URGENCY and not situation.is_frozen(each) for each in situation.in_use):
         return
     zones: dict[str, list[int]] = {}
     for node in situation.topology.nodes.values():
@@ -45,6 +45,7 @@ def _is_movable(situation: Situation, partition: Partition) -> bool:
         leader is not None
         and not partition.leaving
         and partition.split is None
+        and not situation.is_frozen(partition)
         and {place.replica for place in partition.replicas} == set(leader.voters)
         and all(situation.is_usable(place) for place in partition.replicas)
         and len({place.zone for place in partition.replicas}) == len(partition.replicas)

@@ -36,12 +36,17 @@ class Budget:
 
     @classmethod
     def of(cls, situation: Situation) -> Budget:
-        """The configured limits minus the changes in progress."""
-        under_way = [partition for partition in situation.in_use if situation.is_under_way(partition)]
+        """The configured limits minus the changes in progress. One that waits for keys copies nothing, and may last."""
+        under_way = [
+            partition
+            for partition in situation.in_use
+            if situation.is_under_way(partition)
+            and not (situation.is_frozen(partition) or situation.awaits_keys(partition))
+        ]
         stand_ins = sum(_is_stand_in(situation, partition) for partition in under_way)
         allowed = situation.rules.rebuilds_at_once
         rebuilds = allowed - (len(under_way) - stand_ins)
-        vacancies = sum(len(partition.wanted_voters) < VOTERS for partition in situation.in_use)
+        vacancies = sum(len(each.wanted_voters) < VOTERS and not situation.is_frozen(each) for each in situation.in_use)
         return cls(rebuilds, allowed * STAND_INS_PER_REBUILD - stand_ins, Counter(), vacancies)
 
     def take(self, step: AddReplica, full_on: int = 0) -> bool:
@@ -93,7 +98,7 @@ def plan_members(situation: Situation, budget: Budget) -> Iterator[Step]:
         if any(place.replica not in leader.voters for place in wanted):
             if (leaving := _redirected(situation, partition, leader)) is not None:
                 yield ChangeLeaving(partition.id, leaving)
-        elif len(wanted) == len(leader.voters):
+        elif len(wanted) == len(leader.voters) and not situation.is_frozen(partition):
             if any(place.log_only for place in wanted) or has_vacated(partition):
                 standing_in.append((partition, leader))
             elif not partition.leaving:
@@ -129,11 +134,17 @@ def _redirected(situation: Situation, partition: Partition, leader: LeaderSeen) 
     joining = [place for place in partition.wanted_voters if place.replica not in leader.voters]
     if (returned := _returned(situation, partition, leader)) is not None:
         leaving = _all_but(partition, returned)
-    elif any(_is_in_vain(situation, partition, place) for place in joining):
+    elif any(_is_in_vain(situation, partition, place) for place in joining) or _delays_repair(situation, partition):
         leaving = _all_but(partition, leader.voters)
     else:
         return None
     return leaving if set(leaving) != set(partition.leaving) else None
+
+
+def _delays_repair(situation: Situation, partition: Partition) -> bool:
+    """Whether a move waits for keys while a voter that it would keep is lost."""
+    is_move = partition.change is not MembershipChange.REPLACE
+    return is_move and any(map(situation.is_lost, partition.wanted_voters)) and situation.awaits_keys(partition)
 
 
 def _is_in_vain(situation: Situation, partition: Partition, joining: ReplicaPlace) -> bool:

@@ -107,6 +107,22 @@ class Situation:
             return False
         return leader.joint or any(place.replica not in leader.voters for place in partition.wanted_voters)
 
+    def is_frozen(self, partition: Partition) -> bool:
+        """Whether the leader refuses all changes of membership, because it lacks the keys to finish a split."""
+        leader = self.leaders.get(partition.id)
+        seen = None if leader is None else self.seen.nodes.get(leader.node)
+        if seen is None or (report := seen.replicas.get(partition.id)) is None or not report.locked:
+            return False
+        return partition.split is not None or partition.state is PartitionState.SEALED or report.HasField("split")
+
+    def awaits_keys(self, partition: Partition) -> bool:
+        """Whether a joining replica has its copy, and lacks the keys that it may need to become a voter."""
+        if (leader := self.settled_leader(partition)) is None:
+            return False
+        joining = {place.replica for place in partition.wanted_voters}.difference(leader.voters)
+        reports = (report for report in self.seen.reports(partition) if report.replica in joining)
+        return any(report.locked and report.applied and not report.lacks_state for report in reports)
+
 
 def needing_room(situation: Situation) -> frozenset[int]:
     """Nodes that should give up what they can spare: those with a full disk, or all while replicas must be rebuilt."""
