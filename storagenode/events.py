@@ -126,9 +126,9 @@ class NodeEvents:
         if not self._participants.will_endow(hosted):
             self._installer.install(hosted)
 
-    def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool) -> None:
+    def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool, disowned: bool = False) -> None:
         """Start repairing the replica."""
-        self._repairs.damaged(hosted, reason, hidden=hidden)
+        self._repairs.damaged(hosted, reason, hidden=hidden, disowned=disowned)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Rebuild the replica from a peer."""

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from functools import partial
+
 import msgspec
 
 from trizone.cluster.ids import random_id
@@ -12,6 +15,8 @@ from trizone.cluster.runtime.random_source import RandomSource
 FILE_NAME = "identity.json"
 _BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
+_ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
+"""Follows the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
 
 
 class IdentityError(Exception):
@@ -24,6 +29,22 @@ class Identity(msgspec.Struct, frozen=True):
     cluster_id: str
     node: int
     incarnation: int
+
+
+class DowngradeGuard:
+    """Keeps older releases out of a folder with encrypted data, which they would delete as damaged."""
+
+    def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
+        """Blocks. Raises OSError."""
+        self._write = partial(_write, disk, directory, identity, is_encrypted=True)
+        self.is_set = _is_encrypted(read_file(disk, f"{directory}/{FILE_NAME}"))
+
+    def set(self) -> None:
+        """Encrypted data is on the disk, or about to be written. This blocks, once in the folder's life."""
+        if not self.is_set:
+            with suppress(OSError):  # callers are in the middle of a step; the next one tries again
+                self._write()
+                self.is_set = True
 
 
 def start_identity(disk: Disk, directory: str, cluster_id: str, random: RandomSource) -> Identity:
@@ -42,8 +63,17 @@ def start_identity(disk: Disk, directory: str, cluster_id: str, random: RandomSo
         identity = Identity(cluster_id, random_id(random), 1)
     else:
         identity = _next(directory, content, cluster_id)
-    replace_file(disk, directory, FILE_NAME, msgspec.json.encode(identity))
+    _write(disk, directory, identity, is_encrypted=_is_encrypted(content))
     return identity
+
+
+def _is_encrypted(content: bytes | None) -> bool:
+    return content is not None and _ENCRYPTED.encode() in content
+
+
+def _write(disk: Disk, directory: str, identity: Identity, *, is_encrypted: bool) -> None:
+    stored = msgspec.structs.replace(identity, cluster_id=identity.cluster_id + (_ENCRYPTED if is_encrypted else ""))
+    replace_file(disk, directory, FILE_NAME, msgspec.json.encode(stored))
 
 
 def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
@@ -51,8 +81,8 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         last = msgspec.json.decode(content, type=Identity)
     except msgspec.DecodeError as error:
         raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}).") from error
-    if last.cluster_id != cluster_id:
+    if (owner := last.cluster_id.removesuffix(_ENCRYPTED)) != cluster_id:
         raise IdentityError(
-            f"{directory} belongs to cluster {last.cluster_id}, and this process was started for cluster {cluster_id}."
+            f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."
         )
-    return Identity(last.cluster_id, last.node, last.incarnation + 1)
+    return Identity(cluster_id, last.node, last.incarnation + 1)

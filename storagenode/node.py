@@ -39,7 +39,7 @@ from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
-from trizone.storagenode.identity import start_identity
+from trizone.storagenode.identity import DowngradeGuard, start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.reader import EntryReader
@@ -74,6 +74,7 @@ from trizone.storagenode.space.plain_data import PlainData
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.starting import open_log, when_there_is_room
+from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.state.stale_reads import StaleReads
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import is_out_of_space
@@ -163,6 +164,7 @@ class StorageNode:
         settings, seams = self.settings, self._seams
         disk, data = seams.disk, settings.data
         self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
+        self._guard = DowngradeGuard(disk, data, self.identity)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores)
         self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
         self._catalog.topology = load_catalog(disk, data)
@@ -188,7 +190,7 @@ class StorageNode:
                 self.tasks.essential(loop())
             self._catalog_updates.follow(self.topology.full())
             for hosted in self.replicas:
-                if hosted.partition.split is not None:
+                if committed_seal(hosted.partition) is not None:
                     self._events.sealed(hosted)
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
@@ -287,6 +289,7 @@ class StorageNode:
             hand_overs=self.hand_overs,
             keys=self.keys,
             plain=self.plain,
+            guard=self._guard,
         )
 
     def _build_background(self, parts: NodeParts) -> None:
@@ -343,6 +346,7 @@ class StorageNode:
             self.stale_reads,
             self.keys,
             self.plain,
+            self._guard,
         )
         self._events: NodeEvents = NodeEvents(
             peers,

@@ -14,6 +14,7 @@ from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import INDEX
+from trizone.storagenode.state.locked import committed_seal
 
 SCAN_ALWAYS_MAX = 128
 """With at most this many replicas, every report scans all of them."""
@@ -51,6 +52,8 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
 
 def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
     if (seal := hosted.partition.lineage.seal) is None:
+        if (deferred := committed_seal(hosted.partition)) is not None:
+            return node_pb2.SplitReport(split=split_to_wire(deferred.split))
         return hosted.split_report
     report = node_pb2.SplitReport(split=split_to_wire(seal.split), sealed_at=seal.position)
     report.retirable = hosted.split_report is not None and hosted.split_report.retirable

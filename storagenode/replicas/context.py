@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
+from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
-from trizone.dynamo.table import decode_table
+from trizone.dynamo.table import TableKeys, decode_table
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
+from trizone.storagenode.identity import DowngradeGuard
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
@@ -43,6 +45,7 @@ class ReplicaContext:
     stale_reads: StaleReads
     keys: NodeKeys
     plain: PlainData
+    guard: DowngradeGuard
 
     @property
     def short_of_space(self) -> bool:
@@ -51,6 +54,11 @@ class ReplicaContext:
         Reads, deletes and repairs go on, the rest is refused.
         """
         return self.space.short or self.flusher.short_of_space or self.log.size > self.settings.log_bytes_max
+
+    def cipher(self, keys: TableKeys) -> TableCipher | None:
+        """As `NodeKeys.cipher`. A replica asks as soon as it knows of keys, before its store has an encrypted row."""
+        self.guard.set()
+        return self.keys.cipher(keys)
 
     def machine(self, store: Store, parent: PartitionMachine | None = None) -> PartitionMachine:
         """A state machine over `store`, with the node's settings. It is a locked one if the store needs that."""
@@ -116,8 +124,11 @@ class ReplicaEvents(Protocol[Hosted]):
         """The replica's deadline may have changed."""
         ...
 
-    def damaged(self, hosted: Hosted, reason: str, *, hidden: bool) -> None:
-        """Start a repair of corrupt rows. `hidden`: even rows that pass their checksums may be wrong or missing."""
+    def damaged(self, hosted: Hosted, reason: str, *, hidden: bool, disowned: bool = False) -> None:
+        """Start a repair of corrupt rows. `hidden`: even rows that pass their checksums may be wrong or missing.
+
+        `disowned`: the replica's own snapshot and log cannot repair them.
+        """
         ...
 
     def log_damaged(self, hosted: Hosted, error: LogCorrupt) -> None:

@@ -21,9 +21,9 @@ from trizone.storagenode.replicas.damage import NO_DAMAGE
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
-from trizone.storagenode.state.commands.encrypted import encrypt_payload, may_show_items
+from trizone.storagenode.state.commands.encrypted import encrypt_payload, is_encrypted, may_show_items
 from trizone.storagenode.state.lineage import is_seal
-from trizone.storagenode.state.locked import LockedMachine
+from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.errors import StoreFull, StoreLocked
@@ -59,7 +59,7 @@ class HostedReplica:
         self.nodes = nodes
         self._context = context
         self.events = events
-        store.keys = ReplicaKeys(context.keys.cipher)
+        store.keys = ReplicaKeys(context.cipher)
         self.partition = context.machine(store)
         self.locked = isinstance(self.partition, LockedMachine)
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
@@ -152,7 +152,7 @@ class HostedReplica:
         self.partition.items.meter = self.meter
         self.events.changed(self)
         self._tell_watchers()
-        if self.partition.split is not None:
+        if committed_seal(self.partition) is not None:
             self.events.sealed(self)
 
     @property
@@ -240,6 +240,8 @@ class HostedReplica:
         if effects.append:
             if context.plain.is_watched and any(map(may_show_items, effects.append)):
                 context.plain.found()
+            if not context.guard.is_set and any(map(is_encrypted, effects.append)):
+                context.guard.set()
             context.log.append_entries(self.partition_id, effects.append, framed)
         if effects.membership_changed:
             for member in self.replica.membership.members:
@@ -325,7 +327,7 @@ class HostedReplica:
         self.steps += 1
         self.answers.leave_up_to(position)
         self.perform(self.replica.applied_to(position))
-        if self.partition.split is not None:
+        if self.partition.split is not None or (self.locked and committed_seal(self.partition) is not None):
             self.events.sealed(self)
         self._propose_schema()
         if self.feeds_readers:

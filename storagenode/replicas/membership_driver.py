@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from trizone.cluster.catalog.topology import PartitionState, Topology
@@ -14,6 +15,7 @@ from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import CatchUpStatus, TransferLeadership, is_settled, next_step
 from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.state.locked import committed_seal
 
 LOOK_SECONDS: Final = 0.1
 CALM_SECONDS: Final = 5.0
@@ -22,6 +24,8 @@ ANSWERS_SECONDS: Final = 1.0
 """A node counts as responsive if it answered a beat within this time."""
 HAND_OVERS_SECONDS: Final = 3.0
 """Minimum interval between hand-over attempts."""
+ASK_SECONDS: Final = 0.5
+"""Minimum interval between questions to a learner that lacks its keys."""
 LOOK_PAUSES = 50
 """The pause after a scan of many partitions, as a multiple of its duration; at most `CALM_SECONDS`."""
 
@@ -47,6 +51,7 @@ class MembershipDriver:
         self._topology = topology
         self._elections_won = elections_won
         self._handed_over_at: dict[int, float] = {}
+        self._asked_at: dict[int, float] = {}
         self._settled: dict[int, tuple[int, int]] = {}
         """By partition: the record version and membership version that are known to match."""
         self.steps = 0
@@ -78,8 +83,8 @@ class MembershipDriver:
             return True
         # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
         splits = hosted.held is not None or (hosted.partition.split is not None and not hosted.children_durable)
-        if hosted.locked:  # a seal may be among its deferred entries
-            splits |= record.split is not None or record.state is PartitionState.SEALED
+        if hosted.locked:  # a seal may be among its deferred or uncommitted entries
+            splits |= bool(record.split or committed_seal(hosted.partition)) or record.state is PartitionState.SEALED
         if splits or not replica.reconfiguration.may_change():
             return False
         step = next_step(
@@ -90,11 +95,15 @@ class MembershipDriver:
                 replica.last_position,
                 lambda peer: replica.match_of(peer) or 0,
                 lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < ANSWERS_SECONDS,
+                partial(self._lacks_state, hosted),
             ),
         )
         if step is None:
             if settled := is_settled(record, replica.membership):
                 self._settled[hosted.partition_id] = record.version, replica.membership.version
+                self._asked_at.pop(hosted.partition_id, None)
+            else:
+                self._ask_about_states(hosted, now)
             return settled
         if isinstance(step, TransferLeadership):
             if now - self._handed_over_at.get(hosted.partition_id, float("-inf")) >= HAND_OVERS_SECONDS:
@@ -110,3 +119,18 @@ class MembershipDriver:
         _log.info("partition %d: %s", hosted.partition_id, step)
         hosted.perform(effects)
         return False
+
+    def _lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
+        return hosted.locked if peer == hosted.replica.replica else self._peers.lacks_state(hosted, peer)
+
+    def _ask_about_states(self, hosted: HostedReplica, now: float) -> None:
+        """While a learner that has caught up lacks its keys, send empty appends: only their answers bring news."""
+        replica = hosted.replica
+        if now - self._asked_at.get(hosted.partition_id, float("-inf")) < ASK_SECONDS:
+            return
+        members = [member.replica for member in replica.membership.members if member.replica != replica.replica]
+        idle = [peer for peer in members if replica.match_of(peer) == replica.last_position]
+        if any(peer in idle and self._lacks_state(hosted, peer) for peer in replica.membership.learners):
+            self._asked_at[hosted.partition_id] = now
+            for peer in idle:
+                hosted.perform(replica.sending.not_followed(peer))

@@ -19,12 +19,16 @@ CAUGHT_UP_ENTRIES: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class CatchUpStatus:
-    """A leader's view of its log, each peer's match position (0: no reply yet), and which peers respond."""
+    """A leader's view of its log, each peer's match position (0: no reply yet), and which peers respond.
+
+    `lacks_state`: whether a replica has no state, or is locked. A locked one keeps up with the log, but serves nothing.
+    """
 
     leader: int
     last_position: int
     match_of: Callable[[int], int]
     answers: Callable[[int], bool]
+    lacks_state: Callable[[int], bool] = lambda _: False
 
     def is_ready(self, replica: int) -> bool:
         """Whether a replica has nearly caught up and is responsive."""
@@ -32,6 +36,10 @@ class CatchUpStatus:
             return True
         match = self.match_of(replica)
         return match > 0 and self.last_position - match <= CAUGHT_UP_ENTRIES and self.answers(replica)
+
+    def can_serve(self, replica: int) -> bool:
+        """Whether a full replica is responsive, and has its state and its keys."""
+        return (replica == self.leader or self.answers(replica)) and not self.lacks_state(replica)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +75,10 @@ def next_step(record: Partition, membership: Membership, progress: CatchUpStatus
         return None
     if not all(progress.is_ready(replica) for replica in wanted if replica not in membership.voters):
         return None
+    joining_full = [each for each in wanted if each not in membership.voters and not membership.is_log_only(each)]
+    leaving = [each for each in membership.full_voters if each not in wanted]
+    if any(map(progress.lacks_state, joining_full)) and any(map(progress.can_serve, leaving)):
+        return None  # after three such moves, no replica could serve
     return _towards(tuple(wanted), membership, progress)
 
 

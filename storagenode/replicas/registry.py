@@ -30,6 +30,7 @@ from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
+from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
@@ -169,7 +170,7 @@ class Replicas:
             return True
         if (parent := self._hosted.get(partition.parent)) is None:
             return partition.parent not in self._changing
-        seal = parent.partition.lineage.seal
+        seal = committed_seal(parent.partition)
         return parent.replica.log_only or (seal is not None and seal.founder(parent.replica.replica) is None)
 
     def _place(self, partition: Partition) -> ReplicaPlace | None:
@@ -312,7 +313,7 @@ class Replicas:
         record = self._topology().partition(parent.partition_id)
         if record is None or record.state is not PartitionState.DROPPED or record.children:
             return
-        split = parent.partition.split or record.split
+        split = record.split if (seal := committed_seal(parent.partition)) is None else seal.split
         for partition in () if split is None else split.children:
             while partition in self._changing:  # noqa: ASYNC110  too rare for an event
                 await asyncio.sleep(RETRY_SECONDS)

@@ -64,6 +64,7 @@ class Installer:
         self._node = parts.identity.node
         self._folder = parts.folder
         self._plain = parts.plain
+        self._guard = parts.guard
         self._copier = copier
         self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
@@ -215,7 +216,9 @@ class Installer:
             return None
         if not self._copier.space.request(2 * manifest.size):  # the snapshot, and the store that is made from it
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
-        if not manifest.encrypted:
+        if manifest.encrypted:
+            self._guard.set()
+        else:
             self._plain.found()
         writer = await self._executor.run(
             partial(

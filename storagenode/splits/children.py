@@ -95,7 +95,8 @@ class Children:
         for child in self.hosted(parent, seal):
             if not child.table_id:  # the catalog does not list it yet
                 child.learn(parent.table_id, {})
-                child.wanted_schema = parent.wanted_schema
+                if parent.wanted_schema is not None:
+                    child.want_schema(parent.wanted_schema)
         if seal.founder(parent.replica.replica) is None:
             self._registry.follow_again(seal.split.children)
 

@@ -21,6 +21,7 @@ from trizone.storagenode.splits.children import Children, SplitPlan, awaits_firs
 from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced, is_intact
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.lineage import SealCommand
+from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.errors import StoreError, StoreFull
 from trizone.storagenode.storage.range_copy import SourceDamaged
 
@@ -99,10 +100,10 @@ class Participant:
         """Take steps until the split is complete or abandoned on this node."""
         hosted = self.hosted
         while not hosted.dropped:
-            seal = hosted.partition.lineage.seal
+            seal = committed_seal(hosted.partition)
             if seal is None and self._current_plan() is None:
                 return
-            if seal is not None:
+            if seal is not None:  # also a deferred one: children that lack a quorum would pin the logs of other nodes
                 await self._children.open(hosted, seal)
             if is_intact(hosted):
                 await self._step(seal)

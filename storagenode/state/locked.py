@@ -2,7 +2,9 @@
 
 It keeps committed entries as they are, in `layout.DEFERRED` rows, and advances the store's position. So snapshots cover
 them, the node's log is trimmed, and replicas are rebuilt, all without keys. Once the keys are there, the rows are
-applied and deleted in the same writes. A row's value is a CRC-32, the epoch (u64), the kind (u8) and the payload.
+applied and deleted in the same writes. A row's value is a CRC-32, the epoch (u64), the kind (u8), a running total of
+the payloads' bytes including its own (u64), the position of the first deferred SEAL entry so far or 0 (u64), and the
+payload. So the first and the last row describe all of them.
 """
 
 from __future__ import annotations
@@ -10,14 +12,14 @@ from __future__ import annotations
 import dataclasses
 import struct
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
-from trizone.replication.messages import Entry
+from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.in_flight import InFlightMaps
-from trizone.storagenode.state.lineage import load_lineage
+from trizone.storagenode.state.lineage import SealCommand, decode_seal, is_seal, load_lineage
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.storage import layout
@@ -27,7 +29,7 @@ from trizone.storagenode.storage.store import Applied, Store, StoreBroken, Write
 STEP_ENTRIES: Final = 256
 STEP_BYTES: Final = 512 << 10
 
-_HEAD: Final = struct.Struct("<QB")
+_HEAD: Final = struct.Struct("<QBQQ")
 _ALL_DEFERRED: Final = (layout.DEFERRED, layout.prefix_end(layout.DEFERRED))
 
 
@@ -35,6 +37,11 @@ def has_deferred(store: Store) -> bool:
     """Whether the store's rows lag behind its position."""
     with closing(store.rows(*_ALL_DEFERRED)) as rows:
         return next(rows, None) is not None
+
+
+def committed_seal(machine: PartitionMachine) -> SealCommand | None:
+    """The partition's seal, whether it is applied or deferred."""
+    return machine.lineage.seal or (machine.deferred_seal if isinstance(machine, LockedMachine) else None)
 
 
 class LockedMachine(PartitionMachine):
@@ -49,8 +56,27 @@ class LockedMachine(PartitionMachine):
         self._replaying: PartitionMachine | None = None
         self.deduplication = Deduplication(store, InFlightMaps(), None if before is None else before.deduplication)
         self._follow_lineage()
-        self.deferred_bytes = 0
-        """Of the entries that this machine has deferred."""
+        self.deferred_seal: SealCommand | None = None
+        self._total = self._replayed = 0  # the running total after the last deferred entry, and before the first
+        with suppress(StoreBroken):  # the replay reports it
+            self._recall()
+
+    def _recall(self) -> None:
+        store = self._locked_store
+        with closing(store.rows(*_ALL_DEFERRED)) as rows:
+            first = next(rows, None)
+        if first is None or (last := store.row(layout.deferred_key(self.applied.position))) is None:
+            return
+        oldest = layout.unchecked(first[1])
+        _, _, self._total, sealed_at = _HEAD.unpack_from(layout.unchecked(last))
+        self._replayed = _HEAD.unpack_from(oldest)[2] - (len(oldest) - _HEAD.size)
+        if sealed_at and (seal := store.row(layout.deferred_key(sealed_at))) is not None:
+            self.deferred_seal = decode_seal(layout.unchecked(seal)[_HEAD.size :])
+
+    @property
+    def deferred_bytes(self) -> int:
+        """Of the payloads of all deferred entries in the store."""
+        return max(self._total - self._replayed, 0)
 
     @property
     def applied(self) -> Applied:
@@ -62,11 +88,15 @@ class LockedMachine(PartitionMachine):
         last = entries[-1]
         assert last.position == self.applied.position + len(entries), "an entry is skipped or applied twice"
         batch = WriteBatch(replace(self.applied, position=last.position, epoch=last.epoch))
+        total, seal = self._total, self.deferred_seal
         for entry in entries:
-            row = layout.checked(_HEAD.pack(entry.epoch, entry.kind) + entry.payload)
-            batch.rows[layout.deferred_key(entry.position)] = row
+            total += len(entry.payload)
+            if (seal or self.lineage.seal) is None and entry.kind == NORMAL and is_seal(entry.payload):
+                seal = decode_seal(entry.payload)
+            head = _HEAD.pack(entry.epoch, entry.kind, total, 0 if seal is None else seal.position)
+            batch.rows[layout.deferred_key(entry.position)] = layout.checked(head + entry.payload)
         self._locked_store.write(batch)
-        self.deferred_bytes += sum(len(entry.payload) for entry in entries)
+        self._total, self.deferred_seal = total, seal
 
     def replay_some(self) -> bool:
         """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
@@ -79,6 +109,7 @@ class LockedMachine(PartitionMachine):
             if [entry.position for entry in entries] != list(range(first, first + len(entries))):
                 raise StoreBroken("a deferred entry is missing")
             self._replaying.apply(entries)
+            self._replayed += sum(len(entry.payload) for entry in entries)
             self._follow_lineage()
         if has_deferred(self._locked_store):
             return False
@@ -96,7 +127,7 @@ class LockedMachine(PartitionMachine):
         with closing(self._locked_store.rows(*_ALL_DEFERRED)) as rows:
             for key, value in rows:
                 data = layout.unchecked(value)
-                epoch, kind = _HEAD.unpack_from(data)
+                epoch, kind, _, _ = _HEAD.unpack_from(data)
                 entries.append(Entry(epoch, layout.position_of(key), data[_HEAD.size :], kind))
                 size += len(data)
                 if len(entries) >= STEP_ENTRIES or size >= STEP_BYTES:

@@ -39,10 +39,14 @@ class Locking:
         self._peers = parts.peers
         self._hand_overs = parts.hand_overs
         self._installer = installer
-        self._deferred_bytes_max = parts.settings.log_bytes_max
+        self._settings = parts.settings
         self._woken = asyncio.Event()
         self._ask_at: dict[HostedReplica, float] = {}  # of locked leaders
-        self._fetching: set[HostedReplica] = set()
+        self._turns: dict[HostedReplica, None] = {}  # the locked replicas, from the one that has waited longest
+        self._broken: set[HostedReplica] = set()  # whose replay has failed since they last served
+        self._is_fetching = False
+        self._deferred: dict[HostedReplica, int] = {}  # bytes, when they were last counted
+        self._left_by_fetch: dict[HostedReplica, int] = {}  # deferred bytes
         self._refused: set[str] = set()  # ids of keys
 
     def wake(self) -> None:
@@ -87,8 +91,11 @@ class Locking:
 
     def _look(self) -> float:
         """Take a step for each locked replica. Returns the seconds until the next look."""
-        locked = [hosted for hosted in self._replicas if hosted.locked]
+        locked = [each for each in dict.fromkeys([*self._turns, *self._replicas]) if each.locked and not each.dropped]
+        self._turns = dict.fromkeys(locked)
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
+        self._left_by_fetch = {each: self._left_by_fetch[each] for each in locked if each in self._left_by_fetch}
+        self._broken.intersection_update(locked)
         pause, until = CALM_SECONDS, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
@@ -97,12 +104,14 @@ class Locking:
             if hosted.locked and not (record is not None and self._keys.refusal(record.keys)):
                 pause = min(pause, CHECK_SECONDS)
                 self._make_way(hosted)
-            self._bound_deferred(hosted)
+        if not self._is_fetching:
+            self._bound_deferred(locked)
         return pause
 
     def _unlock(self, hosted: HostedReplica) -> float:
         machine, replica = hosted.partition, hosted.replica
         assert isinstance(machine, LockedMachine)
+        self._turns[hosted] = self._turns.pop(hosted)
         try:
             hosted.applying.flush()
             if not machine.replay_some():
@@ -116,7 +125,10 @@ class Locking:
             self._space.write_failed(error)
             return CHECK_SECONDS
         except StoreBroken as error:
-            hosted.events.damaged(hosted, f"its deferred entries cannot be applied ({error})", hidden=True)
+            # Snapshots copy deferred rows unread. If the replay fails again after a repair, its own has the flaw too.
+            reason = f"its deferred entries cannot be applied ({error})"
+            hosted.events.damaged(hosted, reason, hidden=True, disowned=hosted in self._broken)
+            self._broken.add(hosted)
             return CHECK_SECONDS
         return CALM_SECONDS
 
@@ -141,19 +153,46 @@ class Locking:
             for heir in heirs:
                 hosted.perform(replica.sending.not_followed(heir))
 
-    def _bound_deferred(self, hosted: HostedReplica) -> None:
-        """A follower whose leader goes on writing takes the leader's state when that is smaller than its own."""
-        machine, replica = hosted.partition, hosted.replica
-        if not isinstance(machine, LockedMachine) or replica.leader in (0, replica.replica):
+    def _bound_deferred(self, locked: list[HostedReplica]) -> None:
+        """While the node's deferred entries exceed their bound, one follower after another takes its leader's state.
+
+        Only those that grow do, since the state must be newer than their own, and only if they hold a fair part.
+        """
+        settings, space = self._settings, self._space
+        room = 0 if space.short else space.free - settings.disk_reserve_bytes
+        bound = max(min(settings.log_bytes_max, room), settings.log_segment_bytes)
+        before, self._deferred = self._deferred, {each: _deferred_bytes(each) for each in locked}
+        if sum(self._deferred.values()) <= bound:
             return
-        is_large = machine.deferred_bytes > max(self._deferred_bytes_max, machine.applied.size)
-        if is_large and hosted not in self._fetching and replica.wanted_snapshot is None and not hosted.damage.reason:
-            self._fetching.add(hosted)
-            replica.snapshots.want_state(machine.applied.position + 1)  # a snapshot of its own may exist up to there
-            machine.deferred_bytes = 0
-            self._tasks.essential(self._fetch(hosted, replica.leader))
+        least = bound // (2 * len(locked))
+        growing = [each for each, size in self._deferred.items() if size > max(before.get(each, size), least)]
+
+        def gain(hosted: HostedReplica) -> float:
+            return _deferred_bytes(hosted) / (hosted.partition.applied.size + settings.log_segment_bytes)
+
+        if (hosted := max(filter(self._may_fetch, growing), key=gain, default=None)) is not None:
+            self._is_fetching = True
+            # A snapshot of its own may exist up to its position.
+            hosted.replica.snapshots.want_state(hosted.partition.applied.position + 1)
+            self._tasks.essential(self._fetch(hosted, hosted.replica.leader))
+
+    def _may_fetch(self, hosted: HostedReplica) -> bool:
+        """A fetch that freed nothing, as from a locked leader, is repeated only once the entries have doubled."""
+        replica, keys, deferred = hosted.replica, hosted.store.keys, _deferred_bytes(hosted)
+        if replica.leader in (0, replica.replica) or replica.wanted_snapshot is not None or hosted.damage.reason:
+            return False
+        if not keys.missing or (keys.record is not None and self._keys.refusal(keys.record.keys)):
+            return False  # it is replaying them, or its leader is locked too
+        adds_data = self._space.short and deferred <= hosted.partition.applied.size
+        return deferred > 2 * self._left_by_fetch.get(hosted, 0) and not adds_data
 
     async def _fetch(self, hosted: HostedReplica, source: int) -> None:
         await self._installer.mend(hosted, source)
         hosted.replica.snapshots.want_no_state()
-        self._fetching.remove(hosted)
+        self._left_by_fetch[hosted] = _deferred_bytes(hosted)
+        self._is_fetching = False
+        self.wake()
+
+
+def _deferred_bytes(hosted: HostedReplica) -> int:
+    return hosted.partition.deferred_bytes if isinstance(hosted.partition, LockedMachine) else 0

@@ -4,6 +4,8 @@ import json
 import lzma
 import os
 import signal
+import socket
+import subprocess
 import sys
 import time
 from contextlib import suppress
@@ -12,6 +14,9 @@ from pathlib import Path
 
 import pytest
 
+from bench.harness.calls import prepare
+from bench.harness.server import running_cluster
+from tests.chaos.harness.deployment import version_at
 from tests.released.checks import ROOT
 
 HERE = Path(__file__).parent
@@ -71,3 +76,25 @@ def test_released_data_is_encrypted_in_place(checks, release, name, tmp_path):
         else:
             checks.run_commands(cluster, expected["commands"])
             assert not checks.settled(partial(checks.stored_differences, cluster, expected), SECONDS)
+
+
+def test_the_last_release_refuses_an_encrypted_folder_without_its_catalog_and_changes_nothing(tmp_path):
+    old = version_at("288832b", tmp_path / "old")
+    with running_cluster(tmp_path / "data", ["--encryption-key-file", str(tmp_path / "keys")]) as (endpoint, _):
+        prepare(endpoint.rstrip("/"), "table")
+    node = next(tmp_path.glob("data/nodes/*/identity.json")).parent
+    (node / "catalog").unlink()
+
+    def files():
+        return {path: hash(path.read_bytes()) for path in node.rglob("*") if path.is_file()}
+
+    before, cluster_id = files(), json.loads((node / "identity.json").read_text())["cluster_id"].split()[0]
+    command = [*old[:-1], "trizone.storagenode"]
+    settings = {"data": str(node), "cluster_id": cluster_id, "zone": "a", "name": node.name}
+    settings |= {"listen": "127.0.0.1:0", "metrics_listen": "127.0.0.1:0"}
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        settings["auto_admins"] = f"127.0.0.1:{silent.getsockname()[1]}"
+        environment = os.environ | {f"TRIZONE_{name.upper()}": value for name, value in settings.items()}
+        ended = subprocess.run(command, capture_output=True, text=True, timeout=20, cwd=tmp_path, env=environment)
+    assert (ended.returncode, "needs a release after 0.2.0" in ended.stderr) == (2, True), ended.stderr
+    assert files() == before

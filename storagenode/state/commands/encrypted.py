@@ -37,6 +37,11 @@ def decrypt_payload(payload: bytes, keys: ReplicaKeys) -> bytes:
         raise StoreBroken(f"a log entry cannot be decrypted: {error}") from error
 
 
+def is_encrypted(entry: Entry) -> bool:
+    """Whether the entry's payload is in an envelope."""
+    return entry.kind == NORMAL and entry.payload[0] == ENCRYPTED
+
+
 def may_show_items(entry: Entry) -> bool:
     """Whether the entry is one that an encrypted table would have encrypted, and is plain."""
     return entry.kind == NORMAL and entry.payload[0] != ENCRYPTED and entry.payload[1] not in _STAY_PLAIN

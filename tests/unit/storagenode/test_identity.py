@@ -11,7 +11,7 @@ from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogUpdate, NodePlace, Topology
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.storagenode.catalog_copy import load_catalog, save_catalog
-from trizone.storagenode.identity import FILE_NAME, IdentityError, start_identity
+from trizone.storagenode.identity import FILE_NAME, DowngradeGuard, IdentityError, start_identity
 
 
 def test_a_node_keeps_its_id_and_counts_its_starts() -> None:
@@ -87,3 +87,16 @@ def test_a_damaged_catalog_copy_counts_for_nothing() -> None:
     for damaged in (content[:3], content[:-1], bytes([content[0] ^ 1]) + content[1:]):
         replace_file(disk, "node", "catalog", damaged)
         assert load_catalog(disk, "node").version == 0
+
+
+def test_the_mark_of_encrypted_data_survives_starts_and_changes_only_the_stored_cluster() -> None:
+    disk = SimulatedDisk()
+    first = start_identity(disk, "node", "c1", SeededRandom(1))
+    guard = DowngradeGuard(disk, "node", first)
+    assert not guard.is_set
+    guard.set()
+    second = start_identity(disk, "node", "c1", SeededRandom(2))
+    assert (second.cluster_id, second.node, second.incarnation) == ("c1", first.node, 2)
+    assert DowngradeGuard(disk, "node", second).is_set
+    with pytest.raises(IdentityError, match="belongs to cluster c1, and"):
+        start_identity(disk, "node", "c2", SeededRandom(1))

@@ -164,8 +164,10 @@ def test_deferred_entries_add_up_to_the_same_state_although_their_replay_is_inte
     assert not LockedMachine(store).replay_some()
     locked = LockedMachine(store)
     locked.apply(log[-1:])
+    assert locked.deferred_bytes == sum(len(entry.payload) for entry in log[applied_first + STEP_ENTRIES :])
     while not locked.replay_some():
         assert has_deferred(store)
+    assert locked.deferred_bytes == 0
     assert (rows(store), store.row_sum(), store.applied()) == (rows(direct), direct.row_sum(), direct.applied())
     assert (store.encrypted, locked.deduplication.applied.find(len(log))) == (True, len(log))
 

@@ -1,0 +1,191 @@
+"""Moves, splits, repairs and the disk's space, while replicas lack their keys."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.checkers.replicas import topology_of
+from tests.simulation.encryption.stories import (
+    KEY,
+    PAST_THE_LOG,
+    begin,
+    get,
+    put,
+    restart,
+    secret_replicas,
+    tell,
+    until,
+)
+from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.snapshot_cluster import SMALL, run
+from tests.simulation.splits.test_recovery import active, filled, finished, order
+from trizone.cluster.wire import admin_pb2
+from trizone.storagenode import replica_reports
+from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
+from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.sealing import Sealing
+from trizone.storagenode.storage import layout
+
+
+def deferred_rows(hosted):
+    return list(hosted.store.rows(layout.DEFERRED, layout.prefix_end(layout.DEFERRED)))
+
+
+def take_keys(made, name, hosted):
+    """The node loses a table's keys, and cannot get them again."""
+
+    def forget():
+        made.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
+        hosted.store.keys.refresh()
+        hosted.lock_if_keyless()
+
+    made.cluster.keys.cut_off.add(name)
+    made.node(name).process.call(forget)
+
+
+async def keyless_follower(made):
+    await begin(made)
+    keyless = made.cluster.nodes[0]
+    made.cluster.keys.cut_off = {keyless.name}
+    await restart([keyless], power_lost=True)
+    await asyncio.sleep(3.0)
+    return keyless
+
+
+@pytest.mark.parametrize("ending", ["keys arrive", "key is disabled", "node dies"])
+def test_a_replica_with_keys_is_not_given_up_for_one_without(ending):
+    async def story(made):
+        cluster = made.cluster
+        await begin(made)
+        await put(made, "item")
+        holders = secret_replicas(made)
+        (spare,) = (each for each in cluster.nodes if each.name not in holders)
+        (leaving,) = (each for each in cluster.nodes if each.zone == spare.zone and each is not spare)
+        cluster.keys.cut_off = {spare.name}
+        request = admin_pb2.NodeRequest(cluster_id=CLUSTER_ID, node=leaving.name, change=admin_pb2.NodeRequest.DRAIN)
+        await cluster.auto_admin.service._nodes.answer(request.SerializeToString())
+        await asyncio.sleep(10.0)
+        joining = secret_replicas(made)[spare.name].replica
+        assert joining.membership.learners == (joining.replica,)
+        if ending == "keys arrive":
+            cluster.keys.cut_off.clear()
+        elif ending == "key is disabled":
+            cluster.keys.disabled.add(KEY)
+        else:
+            await leaving.crash()
+        await until(made, lambda: joining.replica in joining.membership.voters)
+        if not leaving.up:
+            leaving.start()
+            await asyncio.sleep(3.0)
+
+    tell(story, zones=(2, 1, 1))
+
+
+def test_the_first_keys_arrive_between_a_seal_and_its_children():
+    open_children = Children.open
+
+    async def story(made):
+        async def late(children, parent, seal):
+            await made.cluster.until(lambda: parent.wanted_schema.encryption is not None, 20.0)
+            await open_children(children, parent, seal)
+
+        parent = await filled(made)
+        made.cluster.keys.configured = True
+        await restart(made.cluster.nodes, power_lost=False)
+        await asyncio.sleep(3.0)
+        with patch.object(Children, "open", late), patch.object(replica_reports, "_split_report", lambda _: None):
+            await order(made, parent)
+            await until(made, lambda: made.cluster.nodes[0].node.hosted(parent.id).partition.split is not None)
+            await restart([made.cluster.auto_admin], power_lost=False)
+            await asyncio.sleep(10.0)
+            assert not made.cluster.failures
+        await restart(made.cluster.nodes, power_lost=False)  # their next reports show the seal
+        await asyncio.sleep(3.0)
+        await finished(made, parent)
+
+    tell(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("also", ["", "the leader", "a restart"])
+def test_followers_that_lock_before_the_seal_leave_the_log_free(also):
+    seal, sealed = Sealing.seal, []
+
+    async def story(made):
+        cluster, names = made.cluster, [f"item-{number}" for number in range(20)]
+
+        async def locking(sealing, leader, command):
+            for name, hosted in secret_replicas(made).items():
+                if hosted is not leader:
+                    take_keys(made, name, hosted)
+                elif also == "the leader":
+                    asyncio.get_running_loop().call_soon(take_keys, made, name, hosted)
+            await seal(sealing, leader, command)
+            sealed.append(command)
+
+        await begin(made)
+        for name in names:
+            await put(made, name)
+        parent = topology_of(cluster).partition(next(iter(secret_replicas(made).values())).partition_id)
+        with patch.object(Sealing, "seal", locking):
+            await order(made, parent)
+            await until(made, lambda: bool(sealed))
+        cluster.keys.disabled.add(KEY)
+        cluster.keys.cut_off.clear()
+        await asyncio.sleep(5.0)
+        if also == "a restart":
+            await restart(cluster.nodes, power_lost=False)
+            await asyncio.sleep(5.0)
+        cluster.server_errors.clear()
+        await made.write(PAST_THE_LOG)
+        assert not cluster.server_errors
+        logs = [member.node.log for member in cluster.nodes]  # a snapshot that was sent pins one for a while
+        await until(made, lambda: all(log.size < SMALL["log_bytes_max"] for log in logs), 2 * IDLE_FULL_SECONDS)
+        cluster.keys.disabled.clear()
+        await until(made, lambda: not any(member.node.hosted(parent.id) for member in cluster.nodes), 60.0)
+        await made.settle()
+        assert all(["Item" in (await get(made, name)).body for name in names])
+        made.check()
+
+    tell(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("disk", ["ample", "short"])
+def test_the_deferred_entries_of_all_partitions_share_one_bound(disk):
+    bound = SMALL["log_bytes_max"] if disk == "ample" else 4 * SMALL["log_segment_bytes"]
+
+    async def story(made):
+        keyless = await keyless_follower(made)
+        if disk == "short":
+            keyless.node.space._cause = lambda _: "a test"
+        for _ in range(2):
+            await made.write(PAST_THE_LOG // 3)
+            await restart([keyless] if disk == "ample" else [], power_lost=False)
+            for _ in range(40):
+                await made.put(40)
+                await asyncio.sleep(0.2)
+        assert sum(len(value) for hosted in keyless.hosted_all() for _, value in deferred_rows(hosted)) <= bound
+
+    run(1, story, partitions=4, expected_errors=("short of space",))
+
+
+def test_a_lost_deferred_entry_that_a_snapshot_lacks_too_is_repaired_from_a_peer():
+    async def story(made):
+        keyless = await keyless_follower(made)
+        await made.write(20, at_once=1)
+        await asyncio.sleep(2.0)
+        hosted = keyless.node.hosted(active(made)[0].id)
+        lost, _ = deferred_rows(hosted)[5]
+        hosted.store._on_disk().write(lambda writing: writing.delete(lost), list)
+        keyless.process.call(keyless.node.snapshots.keeper.want, hosted)
+        await made.rest()
+        assert keyless.node.log.snapshot_position(hosted.partition_id) > layout.position_of(lost)
+        made.cluster.keys.cut_off.clear()
+        await made.settle()
+        made.check()
+
+    run(1, story, expected_errors=("deferred entries cannot be applied",))
