@@ -11,6 +11,7 @@ from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.encryption.stories import (
     KEY,
     PAST_THE_LOG,
+    SECRET,
     begin,
     get,
     put,
@@ -26,6 +27,7 @@ from trizone.cluster.wire import admin_pb2
 from trizone.storagenode import replica_reports
 from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
 from trizone.storagenode.splits.children import Children
+from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.storage import layout
 
@@ -189,3 +191,40 @@ def test_a_lost_deferred_entry_that_a_snapshot_lacks_too_is_repaired_from_a_peer
         made.check()
 
     run(1, story, expected_errors=("deferred entries cannot be applied",))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("remedy", ["enable the key", "delete the table"])
+def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
+    async def unsecured(*_):
+        return False
+
+    async def story(made):
+        cluster = made.cluster
+        await begin(made)
+        for number in range(20):
+            await put(made, f"item-{number}")
+        parent = topology_of(cluster).partition(next(iter(secret_replicas(made).values())).partition_id)
+        with patch.object(Release, "secure", unsecured):
+            await order(made, parent)
+            await until(made, lambda: bool(topology_of(cluster).partition(parent.id).children))
+            assert not (await put(made, "late")).error
+            cluster.keys.disabled.add(KEY)
+            for member in cluster.nodes:
+                await member.crash(power_lost=True)
+        for member in cluster.nodes:
+            member.start()
+        await asyncio.sleep(5.0)
+        for _ in range(PAST_THE_LOG):
+            if not await made.put(40):
+                break
+        assert not await made.put(40)
+        if remedy == "enable the key":
+            cluster.keys.disabled.clear()
+        else:
+            assert not (await made.client.call("DeleteTable", {"TableName": SECRET})).error
+        await until(made, lambda: all(member.node.log.size < SMALL["log_bytes_max"] for member in cluster.nodes), 30.0)
+        assert await made.put(40)
+        assert remedy != "enable the key" or "Item" in (await get(made, "late")).body
+
+    run(1, story, in_memory=True, expected_errors=("has lost its state",))
