@@ -92,7 +92,7 @@ class AutoAdmin:
         self.key_ring = key_ring or key_ring_of(settings, clock, self._random)
         self.keys = TableKeyControl(self._control, self._adoption, self.key_ring, settings, clock, self._random)
         archive = (storage or ConfiguredStorage(settings)).archive
-        self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock)
+        self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock, self.key_ring)
         self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys)
         self._records = RecordCalls(self._control, self._adoption)
         self._periodic: list[Make] = [lambda catalog: with_current_jobs(catalog, self._control.view, clock.wall())]

@@ -8,6 +8,7 @@ from uuid import UUID
 
 import msgspec
 
+from trizone.cluster.archive.keys import Unlock, without_keys
 from trizone.cluster.objects.storage import ObjectStorage
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
@@ -44,6 +45,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
     host: str = ""
     settings: RouterSettings | None = None
     storage: ObjectStorage | None = None
+    unlock: Unlock = without_keys
     check_in_replica: Any = None
     caller: Any = None
     invoke: Any = None

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Iterable, Sequence
 from functools import partial
 from importlib import import_module
 
+from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.net.listener import Listener, bind
@@ -85,6 +86,7 @@ class Router:
         *,
         lazy: bool = False,
         image_start: str = "",
+        unlock: Unlock | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
 
@@ -112,7 +114,8 @@ class Router:
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations, clock)
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
-        job_context = JobContext(self.catalog, self.executor, storage, clock, random)
+        unlock = unlock or unlock_with(settings, clock, random)
+        job_context = JobContext(self.catalog, self.executor, storage, clock, random, unlock)
         self.jobs = JobRunner(settings.name, job_context, WORKERS if storage.has_buckets else {})
         admin = AdminClient(transport, settings.auto_admins)
         self.hot_keys = HotKeyReader(admin, self.executor)
@@ -125,6 +128,7 @@ class Router:
             account_id=settings.account_id,
             settings=settings,
             storage=storage,
+            unlock=unlock,
             background=self._background,
         )
         self.triggers = RouterTriggers(settings, context, transport, self.faults.batches)

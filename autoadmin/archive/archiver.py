@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
-from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.context import ArchiverContext, refusal_of
 from trizone.autoadmin.archive.forks import inherit_cluster_backups, with_fork
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.pins import PINS
@@ -270,11 +270,9 @@ class Archiver:
                 yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"
 
     def lag_s(self) -> float:
-        """The age of the oldest change that the archive may lack."""
-        now, followed = (
-            self._context.clock.wall(),
-            [key for key, needs in self._context.needs().items() if needs.follows],
-        )
+        """The age of the oldest change that the archive may lack, of the tables that are not locked."""
+        now, topology, needs = self._context.clock.wall(), self._context.control.topology, self._context.needs()
+        followed = [key for key, each in needs.items() if each.follows and not refusal_of(topology, key)]
         if not followed:
             self._began = now
         times = [self.tables[table].through / 1000 for table in followed if table in self.tables]

@@ -135,6 +135,7 @@ class BackupKeeper:
             await self._begin_uncovered(time, backups)
             return True
         is_followed = bool(saved.cursors) and saved.origin <= time
+        must_be_sealed = is_followed and saved.keys is not None and saved.sealed_since <= time
         later = [each for each in saved.snapshots if each.first > time and saved.origin <= time]
         earlier = [] if is_followed else saved.fallbacks_for(time)
         for snapshot in filter(None, (saved.snapshot_for(time), *later, *earlier)):
@@ -145,6 +146,8 @@ class BackupKeeper:
             except ArchiveDamagedError as error:
                 await self._writer.record_damage(error.name)
                 continue
+            if must_be_sealed and not all(run.is_sealed for run in contents.runs):
+                continue  # an encrypted table's backup waits for an encrypted snapshot
             if {run.name for run in contents.runs}.isdisjoint(saved.damaged):
                 self._reading = _Reading(snapshot, contents)
                 return True

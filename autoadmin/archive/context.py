@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.executor import Control
+from trizone.cluster.archive.encoding import ArchiveKeyError
+from trizone.cluster.archive.keys import as_archive_errors, unwrapped, without_keys
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.encryption.envelope import TableCipher
+from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.pace import Pace
+from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.dynamo.table import TableKeys
 
 TABLES_AT_ONCE: Final = 8
 SLOW_TABLES_MAX: Final = 24
@@ -59,8 +66,28 @@ class Turns:
                 self._free.release()
 
 
+def refusal_of(topology: Topology, table: int) -> str:
+    """Why a live table is locked; empty if it is not."""
+    found = topology.live_table(table)
+    return found.key_refusal.message if found and found.key_refusal else ""
+
+
+async def table_cipher(
+    control: Control, ring: KeyRing | None, random: RandomSource, table: int, keys: TableKeys
+) -> TableCipher:
+    """The ring has the keys of live tables, also while the service is unreachable. Raises ArchiveKeyError."""
+    if ring is None:
+        return await without_keys(keys)
+    if refusal := refusal_of(control.topology, table):
+        raise ArchiveKeyError(refusal)
+    if (live := control.topology.live_table(table)) is None or live.encryption != keys:
+        return await unwrapped(ring.service, random, keys)
+    with as_archive_errors():
+        return await ring.load(keys)
+
+
 class ArchiverContext:
-    """For one term of leadership. `needs` is by table id."""
+    """For one term of leadership. `needs` and `unlock` are by table id."""
 
     def __init__(
         self,
@@ -69,7 +96,9 @@ class ArchiverContext:
         clock: Clock,
         settings: AutoAdminSettings,
         needs: Callable[[], dict[int, Needs]],
+        unlock: Callable[[int, TableKeys], Awaitable[TableCipher]] = lambda _, keys: without_keys(keys),
     ) -> None:
+        self.unlock = unlock
         self.control = control
         self.calls = calls
         self.clock = clock

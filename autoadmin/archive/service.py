@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.archive.archiver import Archiver
-from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.context import ArchiverContext, refusal_of, table_cipher
 from trizone.autoadmin.archive.needs import Cut, Needs, needs_of, with_archive_readers, without_expired_backups
 from trizone.autoadmin.archive.table_archiver import TableArchiver
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange
@@ -20,6 +22,7 @@ from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.clients.archive import PROBE_AGAIN_S, PROBES, ArchiveClient
+from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.features import Feature
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError
@@ -50,7 +53,9 @@ class ArchiveService:
         store: ObjectStore | None,
         settings: AutoAdminSettings,
         clock: Clock,
+        ring: KeyRing | None,
     ) -> None:
+        self._ring = ring
         self._control = control
         self._adoption = adoption
         self._store = store
@@ -93,7 +98,8 @@ class ArchiveService:
     async def _lead(self, store: ObjectStore, transport: Transport, random: RandomSource) -> None:
         control, clock, settings = self._control, self._clock, self._settings
         calls = Executor(transport, PushedCatalog(lambda: control.topology), clock, settings.cluster_id)
-        self._archiver = Archiver(store, ArchiverContext(control, calls, clock, settings, self._needs), random)
+        unlock = partial(table_cipher, control, self._ring, random)
+        self._archiver = Archiver(store, ArchiverContext(control, calls, clock, settings, self._needs, unlock), random)
         epoch = control.topology.epoch
 
         def end_with_term() -> None:
@@ -139,7 +145,7 @@ class ArchiveService:
                 f"Attempt to change a resource which is still in use: Table is being backed up: {table.name}. Retry "
                 "later, or disable its point-in-time recovery and delete its unfinished backups"
             )
-        return cut if needs.days else None
+        return cut if needs.days and cut and cut.source.period.last else None  # a locked table may have no window yet
 
     async def await_system_backup(self, table: int) -> None:
         """After a deletion, wait briefly, so that a small table's last backup is AVAILABLE at once."""
@@ -171,7 +177,9 @@ class ArchiveService:
         return None
 
     def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
-        """Backups and the snapshot that replaces damaged objects need the live table."""
+        """Backups and the snapshot that replaces damaged objects need the live table, unless it is locked."""
+        if refusal_of(self._control.topology, cut.source.table):
+            return True
         is_mended = manifest.covers(cut.source.period) and manifest.snapshots[-1].first >= manifest.damaged_at
         return is_mended and not self._needs().get(cut.source.table, Needs()).creating
 
@@ -183,7 +191,8 @@ class ArchiveService:
             return NO_ARCHIVE
         if not self._control.topology.enabled(Feature.ARCHIVE):
             return "Backups need the new version on every process: finish the upgrade, then try again"
-        return "" if self._archiver is None else self._archiver.problem_of(table)
+        refusal = refusal_of(self._control.topology, table)
+        return refusal or ("" if self._archiver is None else self._archiver.problem_of(table))
 
     async def _probe(self, request: admin_pb2.ArchiveRequest) -> admin_pb2.ArchiveReply:
         problem = (
@@ -204,6 +213,13 @@ class ArchiveService:
     def _recent_unshared(self) -> dict[str, float]:
         return {text: at for text, at in self._unshared.items() if self._clock.boottime() - at < 3 * PROBE_AGAIN_S}
 
+    def _plain_tables(self) -> Iterator[str]:
+        """A folder that this term has not read yet may hold anything."""
+        for table_id in sorted({*self._needs(), *(self._archiver.tables if self._archiver else ())}):
+            if (archiver := self._table_archiver(table_id)) is None or archiver.may_hold_plain:
+                table = self._control.topology.live_table(table_id)
+                yield table.name if table and table.name else f"deleted table {table_id}"
+
     def status(self) -> admin_pb2.ArchiveStatus | None:
         """For `trizone status` and the metrics; None unless this member leads."""
         if not self._control.serving:
@@ -213,6 +229,8 @@ class ArchiveService:
             status.problems.append(NO_ARCHIVE)
         if (root := ROOTS.get(self._control.topology.records, OWN)) is not None:
             status.history, status.forked_from = root.name, root.fork.parents[0] if root.fork else ""
+        if self._ring is not None:
+            status.plain_tables.extend(self._plain_tables())
         if (archiver := self._archiver) is not None:
             manifests = [each.manifest for each in archiver.tables.values()]
             status.size = sum(each.size for each in archiver.tables.values())

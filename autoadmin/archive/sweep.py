@@ -12,6 +12,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec.structs import replace
+
 from trizone.autoadmin.archive.backup_runs import BackupRuns
 from trizone.autoadmin.archive.context import ArchiverContext
 from trizone.autoadmin.archive.needs import Needs
@@ -55,6 +57,7 @@ class Sweeper:
         self._objects = 0
         self._unnamed_since: dict[str, float] = {}
         self._garbage: list[str] = []
+        self._may_have_lost_plain = False
         self._floor = ""
         self._unknown: set[str | Period] = set()
         self._pinned_by: frozenset[str] = frozenset()
@@ -94,11 +97,23 @@ class Sweeper:
             self._backups.unread.clear()
         elif await self._backups.read_ahead(self._writer.saved.damaged):
             await self._find_garbage(needs, {run.name for run in in_use})
+            self._may_have_lost_plain = True
         if self._garbage:
             await self._writer.claim.check(fresh=True)
         for _ in self._garbage[:DELETES_PER_STEP]:
             await self._folder.store.delete(self._folder.data + self._garbage[-1])
             self._garbage.pop()
+        if self._may_have_lost_plain and not self._garbage:
+            await self._look_for_plain()
+
+    async def _look_for_plain(self) -> None:
+        """Record it when the last object from before the table's encryption is gone."""
+        saved = self._writer.saved
+        if saved.plain_below and not saved.inherited:
+            stored = await names_in(self._folder.store, self._folder.data, names.OBJECT)
+            if not stored or stored[0] > saved.plain_below:
+                await self._writer.save(replace(saved, plain_below=""))
+        self._may_have_lost_plain = False
 
     def _has_expired(self, retired_at: int) -> bool:
         is_old = self._context.now_ms() - retired_at >= self._context.grace_s * 1000

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,15 +14,16 @@ from msgspec.structs import replace
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.changes import ChangeCopy, GapError
 from trizone.autoadmin.archive.claim import DivergedError, FolderClaim
-from trizone.autoadmin.archive.context import ArchiverContext
+from trizone.autoadmin.archive.context import ArchiverContext, refusal_of
 from trizone.autoadmin.archive.needs import Cut, Needs, with_backup_moments
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
+from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.manifest import TableManifest, closed, needs_snapshot
-from trizone.cluster.archive.records import Backup
+from trizone.cluster.archive.records import ArchivedPeriod, Backup
 from trizone.cluster.objects.store import ObjectStoreError, StoreFullError
 from trizone.dynamo.errors import ApiError
 
@@ -41,7 +43,7 @@ class TableArchiver:
     def __init__(self, table: int, claim: FolderClaim, context: ArchiverContext) -> None:
         self._table = table
         self._context = context
-        self._writer = TableWriter(claim, table, context.now_ms)
+        self._writer = TableWriter(claim, table, context.now_ms, partial(context.unlock, table))
         self._sweeper = Sweeper(self._writer, context)
         self._upkeep = Upkeep(self._writer, self._sweeper, context)
         self._backups = BackupKeeper(self._writer, self._sweeper, context)
@@ -69,6 +71,11 @@ class TableArchiver:
     def size(self) -> int:
         """The stored bytes of the window and the backups."""
         return self.manifest.size + self._sweeper.backup_bytes
+
+    @property
+    def may_hold_plain(self) -> bool:
+        """Whether its folder may have objects that are not encrypted."""
+        return self.manifest.keys is None or bool(self.manifest.plain_below)
 
     @property
     def is_inheriting(self) -> bool:
@@ -133,7 +140,9 @@ class TableArchiver:
             return
         except Exception as error:
             self._failed(error)
-            await asyncio.sleep(RETRY_S if any(not each.done() for each in self._waiting) else self._idle_pause_s())
+            key_pause_s = self._context.settings.key_check_interval if isinstance(error, ArchiveKeyError) else 0
+            is_awaited = any(not each.done() for each in self._waiting)
+            await asyncio.sleep(RETRY_S if is_awaited else max(key_pause_s, self._idle_pause_s()))
             return
         self.problem, self._store_failed = "", False
         if not (self._snapshot or self._upkeep.is_busy or self._backups.is_busy or self._deleted):
@@ -171,10 +180,15 @@ class TableArchiver:
             self._sweeper.later()
             if writer.spare_name or not self._needs().follows:
                 self._sweeper.soon()
+        await self._take_keys()
         waiting, needs, cut = [each for each in self._waiting if not each.done()], self._needs(), None
         if not needs.follows:
             await self._stop_following()
             self._copy_at = self._context.clock.boottime() + self._idle_pause_s()
+        elif refusal_of(self._context.control.topology, self._table):  # the nodes keep the changes that are left
+            self._changes = self._snapshot = None
+            self._copy_at = self._context.clock.boottime() + self._idle_pause_s()
+            cut = Cut(ArchivedPeriod.at(self.root, self._table, self.manifest.latest), 0, 0, exact=False)
         else:
             try:
                 cut = await self._follow(needs, flush=bool(waiting))
@@ -183,7 +197,7 @@ class TableArchiver:
                     _log.warning("table %d loses its recovery window and unfinished backups: %s", self._table, gap)
                 await self._stop_following()
                 return
-            except (ApiError, StoreFullError):
+            except (ApiError, StoreFullError, ArchiveKeyError):
                 await self._maintain()  # the other partitions go on adding runs, and only pruning frees space
                 raise
         if waiting and self._verifies:
@@ -196,11 +210,18 @@ class TableArchiver:
             await writer.delete_manifests()
             self._deleted = True
 
+    async def _take_keys(self) -> None:
+        """A snapshot that has plain runs begins again."""
+        table = self._context.control.topology.live_table(self._table)
+        if table is not None and table.encryption is not None and table.encryption != self.manifest.keys:
+            self._snapshot = self._snapshot if self.manifest.keys else None
+            await self._writer.use_keys(table.encryption)
+
     async def _maintain(self, answer: Callable[[], None] = lambda: None) -> None:
-        """A small backup is finished before its request is answered. A full archive must not hold up the upkeep."""
+        """A small backup is finished before its request is answered. The upkeep waits for no space or key."""
         try:
             await self._backups.step(self._needs())
-        except StoreFullError:
+        except (StoreFullError, ArchiveKeyError):
             await self._keep_up()
             raise
         finally:

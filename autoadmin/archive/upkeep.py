@@ -12,7 +12,7 @@ from trizone.autoadmin.archive.needs import Needs
 from trizone.autoadmin.archive.sweep import Sweeper
 from trizone.autoadmin.archive.writer import NoRoomToCopyError, TableWriter
 from trizone.cluster.archive import names
-from trizone.cluster.archive.encoding import ArchiveDamagedError, verify_run
+from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError, verify_run
 from trizone.cluster.archive.folder import names_in
 from trizone.cluster.archive.manifest import DAY_MS, FOREVER, Period, Run, pruned
 from trizone.cluster.objects.store import StoreFullError
@@ -91,6 +91,8 @@ class Upkeep:
             merged = await self._writer.compacted(saved)
         except ArchiveDamagedError as error:
             await self._writer.record_damage(error.name)
+            return
+        except ArchiveKeyError:
             return
         except StoreFullError:
             self._context.full_at = self._context.clock.boottime()

@@ -25,9 +25,11 @@ from trizone.cluster.archive.encoding import (
     verify_run,
 )
 from trizone.cluster.archive.folder import TableFolder, names_in
-from trizone.cluster.archive.manifest import Run, RunList, TableManifest, runs_to_merge
+from trizone.cluster.archive.keys import Unlock, without_keys
+from trizone.cluster.archive.manifest import Run, RunList, TableManifest, runs_to_merge, with_first_keys
 from trizone.cluster.archive.names import Retired
 from trizone.cluster.objects.store import DiskStore, StoreFullError
+from trizone.dynamo.table import TableKeys
 
 LISTED_RUNS = 64
 """Old runs move from the manifest into lists of this length."""
@@ -43,7 +45,8 @@ class NoRoomToCopyError(Exception):
 def _essence(manifest: TableManifest) -> object:
     """Without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
-    return manifest.runs, manifest.lists, marks, manifest.recovery_since, manifest.inherited, manifest.miscounted
+    states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys
+    return manifest.runs, manifest.lists, marks, states
 
 
 class TableWriter:
@@ -52,9 +55,11 @@ class TableWriter:
     Every method raises as the claim does.
     """
 
-    def __init__(self, claim: FolderClaim, table: int, now_ms: Callable[[], int]) -> None:
+    def __init__(
+        self, claim: FolderClaim, table: int, now_ms: Callable[[], int], unlock: Unlock = without_keys
+    ) -> None:
         self.claim = claim
-        self.folder = TableFolder(claim.store, claim.root, table)
+        self.folder = TableFolder(claim.store, claim.root, table, unlock)
         self.saved = self.spare = TableManifest()
         self.saved_name = self.spare_name = ""
         self.is_open = False
@@ -89,6 +94,15 @@ class TableWriter:
         self.spare, self.spare_name, self.saved, self.saved_name = self.saved, self.saved_name, manifest, name
         if superseded and self.claim.wrote(superseded):
             await self.claim.store.delete(self.folder.manifests + superseded)
+
+    async def use_keys(self, keys: TableKeys) -> None:
+        """Encrypt with these from now on. A catalog that is rolled back to before them inherits nothing of that."""
+        await self.claim.renew()
+        if self.saved.keys is not None:
+            await self.save(replace(self.saved, keys=keys))
+        else:
+            has_objects = self.saved.inherited or await names_in(self.claim.store, self.folder.data, names.OBJECT)
+            await self.save(with_first_keys(self.saved, keys, self.claim.next_name() if has_objects else ""))
 
     @property
     def is_settled(self) -> bool:
@@ -174,7 +188,8 @@ class TableWriter:
 
     async def put_run(self, builder: RunBuilder) -> Run:
         """Upload a run."""
-        run, data = builder.finish(self.claim.next_name())
+        cipher = await self.folder.cipher(self.saved.keys)
+        run, data = builder.finish(self.claim.next_name(), cipher)
         await self.claim.put(self.folder.data + run.name, data)
         return run
 
@@ -195,9 +210,9 @@ class TableWriter:
     async def compacted(self, manifest: TableManifest) -> TableManifest:
         """The same changes in fewer objects and a shorter manifest."""
         while count := runs_to_merge(manifest):
-            rows: list[ChangeRow] = []
+            rows, cipher = list[ChangeRow](), await self.folder.cipher(manifest.keys)
             for run in manifest.runs[-count:]:
-                async for block in self.folder.rows(run, await self.folder.index(run), CHANGES):
+                async for block in self.folder.rows(run, await self.folder.index(run, cipher), CHANGES, cipher):
                     rows += block
             merged = await self.put_changes(rows, manifest.runs[-1].level + 1)
             manifest = replace(manifest, runs=(*manifest.runs[:-count], merged))

@@ -221,7 +221,8 @@ class Tables:
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)
-        await self._archive.await_system_backup(gone[0].id)
+        if not gone[0].key_refusal:
+            await self._archive.await_system_backup(gone[0].id)
         last = msgspec.structs.replace(gone[0], status="DELETING")
         return self._reply(CatalogTable(last, topology.version), topology)
 

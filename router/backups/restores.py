@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import uuid
 from typing import Any, Final
 
 import orjson
 
+from trizone.cluster.archive.encoding import ArchiveKeyError
+from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.keys import KeyUnavailableError
 from trizone.cluster.archive.records import RESTORE, ArchivedPeriod, Restore, restore_job_id, restored_table
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import CatalogRecord
-from trizone.dynamo.errors import ApiError, limit_exceeded, validation
+from trizone.cluster.objects.store import ObjectStoreError
+from trizone.dynamo.errors import ApiError, limit_exceeded, unavailable, validation
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import is_being_restored, running_restores
 from trizone.router.backups.other_regions import check_encryption
@@ -20,6 +25,7 @@ from trizone.router.context import RequestContext
 from trizone.router.tables.table_description import describe_created, table_arn
 
 RESTORES_MAX: Final = 50
+KEY_CHECK_S: Final = 3.0
 
 
 async def start_restore(
@@ -35,7 +41,7 @@ async def start_restore(
 
     `region` is that of `table`, if it is another one. Raises ApiError.
     """
-    if context.storage is None or context.storage.archive_of(source.region) is None:
+    if context.storage is None or (store := context.storage.archive_of(source.region)) is None:
         raise validation("This router has no archive: give it the setting archive")
     if region:
         check_encryption(body)
@@ -48,6 +54,7 @@ async def start_restore(
         "RestoreDateTime": time,
         "RestoreInProgress": True,
     }
+    await _check_key(TableFolder(store, source.root, source.table, context.unlock), source)
     await catalog.refresh()
     job = JOBS.get(catalog.topology.records, restore_job_id(table_id))
     if job is None:
@@ -59,6 +66,19 @@ async def start_restore(
         raise _exists(name)
     restore = job.details(Restore)
     return orjson.dumps({"TableDescription": _description(restore, context)})
+
+
+async def _check_key(folder: TableFolder, source: ArchivedPeriod) -> None:
+    """Refuse a source whose key cannot be used. Other trouble with the archive is for the job to wait out or report."""
+    try:
+        async with asyncio.timeout(KEY_CHECK_S):
+            keys = (await folder.contents(source)).keys
+    except (ObjectStoreError, TimeoutError):
+        return
+    try:
+        await folder.cipher(keys)
+    except ArchiveKeyError as error:
+        raise (unavailable if isinstance(error, KeyUnavailableError) else validation)(str(error)) from None
 
 
 async def _create_table(job: Job, job_id: str, context: RequestContext, *, inherits_key: bool) -> None:

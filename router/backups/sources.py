@@ -25,7 +25,7 @@ def folder_of(context: JobContext, source: ArchivedPeriod) -> TableFolder:
     """Raises JobFailedError on a router without an archive."""
     if (store := context.storage.archive_of(source.region)) is None:
         raise JobFailedError("NotArchived", "A router has no archive: give all routers the same archive settings")
-    return TableFolder(store, source.root, source.table)
+    return TableFolder(store, source.root, source.table, context.unlock)
 
 
 class ArchivedRecords:

@@ -16,6 +16,7 @@ from trizone.router.transfers.file_load import BadRow
 from trizone.router.transfers.transfer import Transfer, TransferCounts
 
 LOGGED_ROWS_MAX: Final = 100
+WITHHELD: Final = "The row is not a valid item. The reason may quote it, so it is not logged for an encrypted table"
 _IMPORT_KEY: Final = re.compile(rf"{IMPORTS}/((\d{{14}})-[0-9a-f]{{8}})/(?:errors/\d+\.json|owner-(.+))")
 """An import's id begins with its start in milliseconds. The empty object `owner-NAME` tells whose log it is."""
 
@@ -23,12 +24,18 @@ _log = logging.getLogger(__name__)
 
 
 class ErrorLog:
-    """Writes the first bad rows of a bulk put to `store`, and fewer to the router's log."""
+    """Writes the first bad rows of a bulk put to `store`, and fewer to the router's log.
+
+    Of an `encrypted` table, only the user's own bucket gets the reasons.
+    """
 
     ROWS_MAX = 100_000
     _ARN = "bulkOperationArn"
 
-    def __init__(self, input_bucket: str, transfer: Transfer, store: ObjectStore | None, folder: str) -> None:
+    def __init__(
+        self, input_bucket: str, transfer: Transfer, store: ObjectStore | None, folder: str, *, encrypted: bool = False
+    ) -> None:
+        self._encrypted = encrypted
         self._input_bucket = input_bucket
         self._arn = {self._ARN: transfer.arn}
         self._store = store
@@ -37,10 +44,13 @@ class ErrorLog:
     async def add(self, before: TransferCounts, rows: list[BadRow]) -> None:
         """Raises ObjectStoreError."""
         for row in rows[: max(0, LOGGED_ROWS_MAX - before.errors)]:
-            _log.warning("%r, line %d, is not imported: %r", row.key, row.line, row.message, extra=self._arn)
+            _log.warning("%r, line %d, is not imported: %r", row.key, row.line, self._reason(row), extra=self._arn)
         if self._store is not None and (rows := rows[: max(0, self.ROWS_MAX - before.errors)]):
             lines = msgspec.json.Encoder().encode_lines(map(self._entry, rows))
             await self._write(self._store, f"{self._folder}/{before.items:012d}.json", lines)
+
+    def _reason(self, row: BadRow) -> str:
+        return WITHHELD if self._encrypted else row.message
 
     async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
         await store.put(key, lines)
@@ -57,13 +67,23 @@ class ImportLog(ErrorLog):
     _ARN = "importArn"
 
     def __init__(
-        self, input_bucket: str, transfer: Transfer, archive: ObjectStore | None, owner: str, clock: Clock
+        self,
+        input_bucket: str,
+        transfer: Transfer,
+        archive: ObjectStore | None,
+        owner: str,
+        clock: Clock,
+        *,
+        encrypted: bool = False,
     ) -> None:
-        super().__init__(input_bucket, transfer, archive, IMPORTS)
+        super().__init__(input_bucket, transfer, archive, IMPORTS, encrypted=encrypted)
         self._id = transfer.id
         self._owner = owner
         self._clock = clock
         self._pruned = False
+
+    def _entry(self, row: BadRow) -> dict[str, object]:
+        return super()._entry(row._replace(message=self._reason(row)))
 
     async def _write(self, store: ObjectStore, key: str, lines: bytes) -> None:
         try:

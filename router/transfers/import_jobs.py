@@ -62,7 +62,8 @@ async def _fill_new_table(run: JobRun, transfer: Transfer) -> None:
     context = run.context
     root = ROOTS.get(context.catalog.topology.records, OWN)  # a copy of the cluster has the same id, but forks its root
     owner = quote(root.name if root else context.catalog.topology.cluster_id, safe="")
-    errors = ImportLog(source["S3Bucket"], transfer, context.storage.archive, owner, context.clock)
+    encrypted = table.encryption is not None
+    errors = ImportLog(source["S3Bucket"], transfer, context.storage.archive, owner, context.clock, encrypted=encrypted)
     await FileLoad(run, bucket, objects, options, errors.add).load()
 
 
@@ -80,5 +81,6 @@ async def run_bulk_put(run: JobRun) -> None:
     objects = await list_objects(bucket, source.get("S3KeyPrefix", ""))
     objects = [each for each in objects if not each.key.startswith(f"{folder}/{transfer.id}/")]
     options = ReadOptions(format=source["InputFormat"], compression=source["InputCompressionType"])
-    errors = ErrorLog(source["S3Bucket"], transfer, store, folder)
+    encrypted = run.context.table(run.job.table).encryption is not None
+    errors = ErrorLog(source["S3Bucket"], transfer, store, folder, encrypted=encrypted)
     await FileLoad(run, bucket, objects, options, errors.add, transfer.request.get("MaxWriteRequestUnits", 0)).load()

@@ -5,8 +5,7 @@ from contextlib import ExitStack
 import boto3
 import pytest
 
-from tests.chaos.harness.deployment import version_at
-from tests.support.launching import Up, eventually, running
+from tests.support.launching import Up, eventually, running, version_at
 
 pytestmark = pytest.mark.slow
 EAST, WEST, OLD = REGIONS = ("us-east-1", "eu-west-1", "us-west-2")

@@ -13,11 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.harness.deployment import CURRENT, Deployment, deployed, version_at
+from tests.chaos.harness.deployment import CURRENT, Deployment, deployed
 from tests.chaos.harness.http_client import Refused
 from tests.chaos.harness.load import TABLE, Load, create_table, under_load, values_found
 from tests.chaos.harness.real_cluster import until
 from tests.chaos.harness.report import Report
+from tests.support.launching import version_at
 from trizone.cluster.features import SUPPORTED_LEVEL
 
 PREVIOUS = os.environ.get("UPGRADE_FROM", "HEAD~1")

@@ -17,7 +17,7 @@ from tests.support.encrypted_tables import (
     rejection,
     under,
 )
-from tests.support.launching import eventually, finished, running
+from tests.support.launching import Up, eventually, finished, running, version_at
 from trizone import Cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(INSTALL_SECONDS_MAX + 120)]
@@ -67,16 +67,24 @@ def test_unusable_keys_are_refused(kms, cluster):
     assert keys_of(cluster, "orders") == before
 
 
-def test_a_made_up_key_stays_readable_when_the_endpoint_is_set(kms, tmp_path):
+def test_a_released_table_with_a_made_up_key_stays_readable_when_the_endpoint_is_set(kms, tmp_path):
     place = ("--data", str(tmp_path / "data"))
-    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576", "--set", "log_keep_seconds=0.1")
-    with running(*options) as up:
+    options = (*place, "--port", "0", "--set", "log_segment_bytes=1048576")
+    up = Up(*options, command=(*version_at("288832b", tmp_path / "old"), "up"))
+    try:
         client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
-        before = create(client, "orders", "no-such-key")["SSEDescription"]
-    with running(*options, "--set", f"kms_endpoint={kms.meta.endpoint_url}") as up:
+        before = create(client, "orders", "arn:aws:kms:us-east-1:000000000000:key/made-up")["SSEDescription"]
+        backup = client.create_backup(TableName="orders", BackupName="old")["BackupDetails"]["BackupArn"]
+    finally:
+        up.stop()
+    with running(*options, "--set", "log_keep_seconds=0.1", "--set", f"kms_endpoint={kms.meta.endpoint_url}") as up:
         client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
         eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, 60)
         await_items(client, "orders")
         assert described(client, "orders")["SSEDescription"] == before
+        new = client.create_backup(TableName="orders", BackupName="new")["BackupDetails"]["BackupArn"]
+        for name, arn in (("from-old", backup), ("from-new", new)):
+            client.restore_table_from_backup(TargetTableName=name, BackupArn=arn)
+            await_items(client, name)
     ended = finished("up", *options, timeout=60)
     assert (ended.returncode != 0, "need the setting kms_endpoint" in ended.stderr) == (True, True), ended.stderr

@@ -1,4 +1,4 @@
-"""The nodes' data of both releases is encrypted in place, although the nodes are killed on the way."""
+"""The nodes' data of both releases is encrypted in place, although the nodes are killed, and backups are restored."""
 
 import json
 import lzma
@@ -16,8 +16,8 @@ import pytest
 
 from bench.harness.calls import prepare
 from bench.harness.server import running_cluster
-from tests.chaos.harness.deployment import version_at
 from tests.released.checks import ROOT
+from tests.support.launching import version_at
 
 HERE = Path(__file__).parent
 MARKER = b'{"S":"'
@@ -98,3 +98,19 @@ def test_the_last_release_refuses_an_encrypted_folder_without_its_catalog_and_ch
         ended = subprocess.run(command, capture_output=True, text=True, timeout=20, cwd=tmp_path, env=environment)
     assert (ended.returncode, "needs a release after 0.2.0" in ended.stderr) == (2, True), ended.stderr
     assert files() == before
+
+
+@pytest.mark.parametrize("name", ["split", "cluster-backup", "cluster-latest"])
+def test_released_backups_are_restored_in_an_encrypted_cluster(checks, name, tmp_path):
+    base, data = checks.base, HERE / "288832b" / "data"
+    expected = base.parsed(lzma.decompress((data / f"{name}.json.xz").read_bytes()).decode())
+    base.unpack(data / f"{expected['archive']}.tar.xz", tmp_path, same_boot=False)
+    cluster = base.Cluster(ROOT / ".venv/bin/trizone", tmp_path, list(expected["regions"]), expected["secrets"])
+    with base.running(cluster, 0, [*expected["arguments"], "--encryption-key-file", str(tmp_path / "data-keys")]):
+        checks.run_commands(cluster, expected["commands"])
+        assert not checks.settled(partial(checks.stored_differences, cluster, expected), SECONDS)
+        until(lambda: all(each["encryption"] != "off" for each in json.loads(cluster.command("tables", "--json"))))
+        dynamodb = cluster.client(checks.HOME)
+        for restore in [each for each in expected["restores"] if not each["expires"]]:
+            getattr(dynamodb, restore["operation"])(TargetTableName=restore["name"], **restore["parameters"])
+            assert not checks.settled(partial(checks.restore_differences, dynamodb, restore), SECONDS)

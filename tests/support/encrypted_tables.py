@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import boto3
 import pytest
 from botocore.exceptions import ClientError
 
@@ -10,6 +11,15 @@ from tests.support.launching import eventually
 ITEM = {"id": {"S": "1"}}
 INACCESSIBLE = "INACCESSIBLE_ENCRYPTION_CREDENTIALS"
 QUICK = {"key_check_interval": 0.05}
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def connect(up):
+    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+    return boto3.client("dynamodb", endpoint_url=up.endpoint(), region_name="us-east-1", **keys)
 
 
 def under(key):

@@ -28,6 +28,21 @@ def trizone_command(*arguments: str) -> list[str]:
     return [sys.executable, "-m", "trizone", *arguments]
 
 
+def version_at(commit: str, folder: Path) -> Sequence[str]:
+    """Unpack a commit of this repository. Skips the test where the history is missing, as in a source archive."""
+    root = Path(__file__).parents[2]
+    archive = subprocess.run(["git", "-C", root, "archive", commit], capture_output=True, check=False)
+    if archive.returncode:
+        assert commit != os.environ.get("UPGRADE_FROM"), archive.stderr
+        pytest.skip(f"this checkout has no commit {commit}")
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    python = ("env", f"PYTHONPATH={folder}", sys.executable, "-P")
+    loaded = subprocess.check_output([*python, "-c", "import trizone; print(trizone.__file__)"], text=True)
+    assert loaded.startswith(str(folder))
+    return (*python, "-m", "trizone")
+
+
 def finished(*arguments: str, timeout: float = 30) -> subprocess.CompletedProcess[str]:
     """A command that ends by itself."""
     return subprocess.run(trizone_command(*arguments), capture_output=True, text=True, timeout=timeout, check=False)

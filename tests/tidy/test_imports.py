@@ -92,7 +92,7 @@ PURE = {
     "router/transactions": "coordinator keep_alive",
     "storagenode/capacity": "reporter",
     "storagenode/state": "",
-    "trizone/cluster/archive": "folder",
+    "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
     "trizone/console/model": "",

@@ -60,6 +60,8 @@ def _show_encryption(status: Status) -> None:
     if (found := status.encryption) is None:
         return
     notes = [f"plain data is left on {', '.join(found.plain_nodes)}"] if found.plain_nodes else []
+    if found.plain_in_archive:
+        notes.append(f"plain data is left in the archive, of {printable(', '.join(found.plain_in_archive))}")
     notes += [f"no answer from {', '.join(found.silent_nodes)}"] if found.silent_nodes else []
     print(f"\nencryption: {'; '.join(notes) or 'no plain copy is left on the storage nodes'}")
     for line in (*(f"{name} is locked: {why}" for name, why in found.locked.items()), *filter(None, [found.problem])):

@@ -89,6 +89,8 @@ class EncryptionStatus:
     locked: dict[str, str]
     problem: str
     """Why the key service cannot be used."""
+    plain_in_archive: tuple[str, ...] = ()
+    """The tables whose recovery window, backups or retired objects may be unencrypted."""
 
 
 @dataclass(frozen=True)
@@ -205,7 +207,8 @@ def _encryption(
     members: Iterable[admin_pb2.StatusReply],
 ) -> EncryptionStatus | None:
     tables = [decode_table(record.definition) for record in catalog.tables]
-    problem = next((member.key_problem for member in members if member.member.serving), "")
+    leader = next((member for member in members if member.member.serving), admin_pb2.StatusReply())
+    problem = leader.key_problem
     if not problem and not any(table.encryption for table in tables):
         return None
     locked = {
@@ -213,7 +216,7 @@ def _encryption(
         for table in tables
         if table.key_refusal and (name := table.name or (table.internal and f"{INTERNAL_NAME} {table.internal}"))
     }
-    return EncryptionStatus(plain, silent, locked, problem)
+    return EncryptionStatus(plain, silent, locked, problem, tuple(leader.archive.plain_tables))
 
 
 def _processes(

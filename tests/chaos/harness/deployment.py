@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import signal
 import subprocess
@@ -14,32 +13,15 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from random import Random
 
-import pytest
-
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.real_cluster import DEADLINE_S, until
 from tests.support.launching import READY, Up
 from trizone.launcher.readiness import http_get
 
-ROOT = Path(__file__).parents[3]
 Version = Sequence[str]
 """The command that stands for `trizone`."""
 CURRENT: Version = (sys.executable, "-P", "-m", "trizone")
 _ROLES = {"auto-admin": "autoadmin", "router": "router", "replicator": "replicator"}
-
-
-def version_at(commit: str, folder: Path) -> Version:
-    """Unpack a commit of this repository. Skips the test where the history is missing, as in a source archive."""
-    archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=False)
-    if archive.returncode:
-        assert commit != os.environ.get("UPGRADE_FROM"), archive.stderr
-        pytest.skip(f"this checkout has no commit {commit}")
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    python = ("env", f"PYTHONPATH={folder}", sys.executable, "-P")
-    loaded = subprocess.check_output([*python, "-c", "import trizone; print(trizone.__file__)"], text=True)
-    assert loaded.startswith(str(folder))
-    return (*python, "-m", "trizone")
 
 
 class Deployment:

@@ -3,10 +3,9 @@
 import json
 from pathlib import Path
 
-import boto3
 import pytest
 
-from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_status, create, described
+from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_status, connect, create, described, files
 from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main
 from trizone.errors import CommandError
@@ -23,15 +22,6 @@ def home(tmp_path, monkeypatch):
 def found(data, **options):
     data.mkdir(parents=True, exist_ok=True)
     return found_or_founded(DataDirectory(data), UpOptions(data, **options))
-
-
-def files(folder):
-    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-
-
-def connect(up):
-    keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
-    return boto3.client("dynamodb", endpoint_url=up.endpoint(), region_name="us-east-1", **keys)
 
 
 def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):

@@ -14,11 +14,11 @@ from trizone.cluster.archive.folder import TableFolder
 DAY_S = 86_400
 
 
-def run(story):
+def run(story, *, encrypted=False):
     """Give the story a cluster with a table that has items."""
 
     async def whole():
-        world = Histories(4)
+        world = Histories(4, encrypted=encrypted)
         world.shape, world.store.delay_s = Shape(settings=world.shape.settings), 0
         copy = ClusterCopy(world, "only")
         try:

@@ -11,6 +11,8 @@ import pytest
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
 from trizone.autoadmin.archive.changes import ChangeCopy
+from trizone.cluster.archive.encoding import ArchiveKeyError
+from trizone.cluster.archive.folder import TableFolder
 
 CALM = BackupsPlan(
     seconds=5, weights={"hand over": 1}, in_memory=True, shape=Shape(partitions=1, split_pause=(0.5, 1.5))
@@ -71,7 +73,18 @@ async def _no_damage(_check, _runs):
     return []
 
 
+def _with_keys_of_the_catalog(context, source):
+    async def unlock(keys):
+        if context.catalog.topology.live_table(source.table) is None:
+            raise ArchiveKeyError("the keys are gone")
+        return await context.unlock(keys)
+
+    return TableFolder(context.storage.archive, source.root, source.table, unlock)
+
+
 HISTORY_MUTANTS = {
+    "keys are deleted with their table": {"router.backups.restore_job.folder_of": _with_keys_of_the_catalog},
+    "runs are not encrypted": {"cluster.archive.folder.TableFolder.cipher": _nothing},
     "a rolled-back cluster trusts the archive": {
         "autoadmin.archive.claim.FolderClaim._compare_claims": _nothing,
         "autoadmin.archive.claim.FolderClaim.knows": lambda *_: True,
@@ -99,7 +112,9 @@ def _patched(patches):
         yield
 
 
-@pytest.mark.parametrize("seed", [3, 5, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 41))])
+@pytest.mark.parametrize(
+    "seed", [3, 20, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 41) if seed != 20)]
+)
 def test_each_copy_of_a_cluster_restores_its_own_history(seed):
     outcome = run_copies(seed)
     assert not outcome.violations, outcome.report()

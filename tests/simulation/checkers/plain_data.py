@@ -1,12 +1,13 @@
-"""Searches the disks of nodes for items that are not encrypted."""
+"""Searches the disks of nodes, and archives, for items that are not encrypted."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from typing import Final
 
 from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
+from tests.support.markers import decoded
 
 MARKER: Final = b'{"S":"'
 """Every item has a string attribute, and nothing else on a node has this form."""
@@ -24,6 +25,11 @@ def plain_copies(member: NodeMember) -> Iterator[str]:
     for ids, store in member.memory_stores._stores.items():
         if any(MARKER in value for value in store._rows.values()):
             yield f"{member.name} shows an item in the store {ids}"
+
+
+def plain_objects(objects: Mapping[str, bytes]) -> list[str]:
+    """The objects of an archive that show an item."""
+    return [key for key, data in objects.items() if any(MARKER in each for each in decoded(data))]
 
 
 def claims_encryption(cluster: SimulatedCluster) -> bool:

@@ -366,7 +366,8 @@ class RouterMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        self.router = Router(self._settings, transport, self.clock, self.seeded(), storage=self._cluster.storage)
+        storage, unlock = self._cluster.storage, self._cluster.keys.unlock(self.name)
+        self.router = Router(self._settings, transport, self.clock, self.seeded(), storage=storage, unlock=unlock)
         process.start(self._live(self.router))
 
     async def _live(self, router: Router) -> None:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from functools import partial
 from hashlib import sha256
 from random import Random
 from typing import Final
 
 from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.archive.keys import Unlock, unwrapped, without_keys
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
@@ -35,6 +37,10 @@ class SimulatedKeys:
         if not self.configured:
             return None
         return KeyRing(_Connection(self, member), clock, SeededRandom(self.random.getrandbits(62)), CHECK_SECONDS)
+
+    def unlock(self, member: str) -> Unlock:
+        """A router's access to the keys in the archive."""
+        return partial(unwrapped, _Connection(self, member), SeededRandom(0)) if self.configured else without_keys
 
     def mend(self) -> None:
         """Every key works for everybody."""

@@ -15,6 +15,7 @@ from functools import partial
 from random import Random
 from unittest.mock import patch
 
+from tests.simulation.checkers.plain_data import plain_objects
 from tests.simulation.checkers.restores import BOUND_S, WriteHistory, recovery_request, table_request
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.shape import Shape, draw_shape
@@ -64,6 +65,11 @@ class BackupsPlan(StormPlan):
     shape: Shape | None = None
 
 
+def _is_encrypted(seed):
+    """Half of the seeds, of each kind. The odd ones would be those with exact clocks."""
+    return seed // 3 % 2 == 1
+
+
 def run_backups(seed, plan=BackupsPlan()):
     outcome = run_copies(seed)
     if seed % 7 == 0:
@@ -76,7 +82,7 @@ def run_backups(seed, plan=BackupsPlan()):
 
 def run_copies(seed, mutate=nullcontext):
     with small_sizes(), _exact_counts() as miscounts:
-        run = run_histories(seed, mutate)
+        run = run_histories(seed, mutate, encrypted=_is_encrypted(seed))
     writes, messages = (
         sum(len(copy.states) for copy in run.copies),
         sum(copy.cluster.network.messages for copy in run.copies),
@@ -108,6 +114,7 @@ def _exact_counts():
 class _Backups(Scenario):
     def __init__(self, seed, plan, folder):
         self._exact, self._recovers = seed % 2 == 1, seed % 4 != 0
+        plan = replace(plan, encrypted=_is_encrypted(seed))
         if self._exact:
             plan = replace(plan, weights={**plan.weights, "calendar jump": 0})
         shape = plan.shape or replace(draw_shape(Random(f"{seed}/shape")), split_pause=(1.0, 5.0))
@@ -201,3 +208,5 @@ class _Backups(Scenario):
         status = self.cluster.auto_admin.service.archive.status()
         if status is not None and status.damaged:
             self.violations += status.problems
+        for key in plain_objects(self.cluster.storage.archive.objects)[:3] if self._plan.encrypted else ():
+            self.violations.append(f"{key} shows an item")

@@ -15,11 +15,13 @@ from unittest.mock import patch
 
 import orjson
 
+from tests.simulation.checkers.plain_data import plain_objects
 from tests.simulation.checkers.replicas import all_served
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.keys import cipher_of
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import Failed, started
@@ -36,6 +38,7 @@ from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.objects.store import ObjectStoreError
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
 TABLE = "ledger"
 KEYS = 12
@@ -44,10 +47,14 @@ SETTINGS = {"log_segment_bytes": 128 << 10}
 PLOTS = ("rollback", "copy before", "copy after", "copy beside", "one history")
 
 
+async def _unlock(keys):
+    return cipher_of(keys)
+
+
 async def archived_items(store, source):
     """The versions by key that the archive holds for a source, or the error's text."""
     try:
-        folder = TableFolder(store, source.root, source.table)
+        folder = TableFolder(store, source.root, source.table, _unlock)
         pages = [page async for page in items_of(folder, source, ALL_KEYS)]
     except ObjectStoreError as error:
         return str(error)
@@ -58,14 +65,20 @@ def versions(items):
     return {item["id"]["S"]: item["version"]["N"] for item in items}
 
 
+def _copied(disks):
+    """A store's keys are in the memory of its process, not on its disk."""
+    with patch.object(ReplicaKeys, "__deepcopy__", lambda *_: ReplicaKeys(), create=True):
+        return deepcopy(disks)
+
+
 def disks_of(cluster):
     """What a copy of the data directory holds. Of a running cluster, it is a snapshot of the file system."""
     nodes = [(node.disk, node.memory_stores) for node in cluster.nodes]
-    return deepcopy((nodes, [admin._state for admin in cluster.auto_admins]))
+    return _copied((nodes, [admin._state for admin in cluster.auto_admins]))
 
 
 def put_disks(cluster, disks):
-    nodes, states = deepcopy(disks)
+    nodes, states = _copied(disks)
     for node, (disk, stores) in zip(cluster.nodes, nodes, strict=True):
         node.disk, node.memory_stores = disk, stores
         disk.kill()
@@ -80,6 +93,7 @@ class ClusterCopy:
         self.world, self.name = world, name
         self.cluster = SimulatedCluster(f"{world.seed}/{name}", None, routers=1, shape=world.shape)
         self.cluster.storage = world.storage
+        self.cluster.keys.configured = world.encrypted
         for member in self.cluster.members:
             member.clock = world.clock
         self.client, self.random = SimulatedClient(self.cluster, name), self.cluster.random("steps")
@@ -262,7 +276,8 @@ class ClusterCopy:
 class Histories:
     """One run of one seed."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, *, encrypted=False):
+        self.encrypted = encrypted
         self.seed, self.random = seed, Random(f"{seed}/histories")
         self.plot = PLOTS[seed % len(PLOTS)]
         self.shape = Shape(
@@ -397,6 +412,15 @@ class Histories:
         await asyncio.sleep(3)
         for copy in running:
             await self._check_own_folder(copy)
+        if self.encrypted:
+            await self._check_without_table(running[0])
+
+    async def _check_without_table(self, copy):
+        """The keys outlive their table, and no object shows an item."""
+        await copy.call("DeleteTable", TableName=TABLE)
+        arn, _, items = copy.backups[max(copy.backups)]
+        self._compare("a deleted table's backup", await copy.restored("RestoreTableFromBackup", BackupArn=arn), items)
+        self.violations += [f"{key} shows an item" for key in plain_objects(self.store.objects)][:3]
 
     async def _check_restores(self, copy):
         key = self.random.choice(sorted(copy.backups))
@@ -437,9 +461,9 @@ class Histories:
             self.violations.append(f"{what} restores {found}, and the table was {expected}")
 
 
-def run_histories(seed, mutate=nullcontext):
+def run_histories(seed, mutate=nullcontext, *, encrypted=False):
     """Needs the small sizes of the backups scenario."""
-    run = Histories(seed)
+    run = Histories(seed, encrypted=encrypted)
     with mutate(), patch("os.getpid", return_value=1), noticed_errors() as errors:
         run_virtual(run.main())
     run.violations += errors

@@ -51,6 +51,9 @@ async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str 
     if any(each.root == own.name for each in await cluster_backups(store, name)):
         raise CommandError(f"The name {name} is taken; choose another.", code=1)
     copy = copy_of(await admin.topology(), time.time())
+    for table in copy.tables:
+        if table.key_refusal:
+            raise CommandError(f"Nothing was backed up. Table {table.name}: {table.key_refusal.message}", code=1)
     keys: dict[str, str] = {}
     try:
         for table in copy.tables:
@@ -66,6 +69,8 @@ async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str 
     print(f"The backup {name} holds {counted(len(copy.tables), 'table')} and {counted(len(copy.users), 'user')}.")
     if any(user.keys for user in copy.users):
         print("Keep the cluster's key file: it is not in the backup, and the users' secret keys need it.")
+    if any(table.encryption for table in copy.tables):
+        print("The tables are encrypted: a restore needs their keys, which are not in the backup.")
 
 
 async def _available(admin: AdminConnection, keys: Collection[str]) -> dict[str, Backup]:

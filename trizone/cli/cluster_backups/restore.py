@@ -27,7 +27,9 @@ from trizone.cli.cluster_backups.copies import (
 from trizone.cli.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
 from trizone.client.users import key_file_of, keyring_at
 from trizone.cluster.archive.catalog_copy import CatalogCopy
-from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
+from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.keys import unlock_with
 from trizone.cluster.archive.records import (
     BACKUPS,
     FALLBACKS,
@@ -43,6 +45,7 @@ from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import raise_for_error
 from trizone.cluster.objects.store import ObjectStore
+from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
@@ -113,6 +116,7 @@ async def restore_cluster(
             earlier[table.name] = fallback
         if entry.is_latest and (warning := await newer_objects(store, copy.root, table, at)):
             _warn(warning)
+    await _check_keys(store, plans, settings)
     await _add_users(admin, topology, users)
     await _add_backups(admin, store, backups, own)
     if copy.root not in ("", own):
@@ -127,6 +131,19 @@ async def restore_cluster(
 
 def _warn(text: str) -> None:
     print(printable(f"warning: {text}"), file=sys.stderr)
+
+
+async def _check_keys(store: ObjectStore, plans: list[_Plan], settings: RouterSettings) -> None:
+    unlock = unlock_with(settings, SystemClock(), SystemRandom())
+    for definition, (source, _), _history in plans:
+        if source is not None:
+            folder = TableFolder(store, source.root, source.table, unlock)
+            try:
+                await folder.cipher((await folder.contents(source)).keys)
+            except ArchiveKeyError as error:
+                raise CommandError(f"Nothing was restored. Table {definition.name}: {error}", code=1) from None
+            except (ArchiveDamagedError, NotArchivedError):
+                continue  # its job reports that, or finds an earlier moment
 
 
 async def _check_region(store: ObjectStore, copy: CatalogCopy, region: str) -> None:

@@ -11,8 +11,15 @@ from trizone.cli.cluster_backups.copies import CatalogFile, cluster_backups, lat
 from trizone.cli.cluster_backups.sources import NOTHING, TablePast, backups_of, newer_objects
 from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_keys
 from trizone.cluster.archive.check import DAMAGED, HALF_DAMAGED, MISSING, TableCheck
-from trizone.cluster.archive.encoding import VERSION, ArchiveDamagedError, decode_document, is_whole_document
+from trizone.cluster.archive.encoding import (
+    VERSION,
+    ArchiveDamagedError,
+    ArchiveKeyError,
+    decode_document,
+    is_whole_document,
+)
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
+from trizone.cluster.archive.keys import NoKeyServiceError, Unlock, without_keys
 from trizone.cluster.archive.manifest import FOREVER, Period
 from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, Backup
@@ -38,15 +45,19 @@ class Finding:
 
 @dataclass
 class Report:
-    """`damage` says what is wrong with each key. `warnings` are signs of damage that a healthy archive can have too."""
+    """`damage` says what is wrong with each key. `warnings` are signs of damage that a healthy archive can have too.
+
+    `key_problems` say why keys that restores need cannot be used.
+    """
 
     findings: list[Finding] = field(default_factory=list)
     damage: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    key_problems: list[str] = field(default_factory=list)
 
     @property
     def is_clean(self) -> bool:
-        """Whether nothing is wrong."""
+        """Whether nothing is wrong with the objects."""
         return not self.damage and all(each.restorable == "yes" for each in self.findings)
 
 
@@ -54,8 +65,14 @@ class ArchiveCheck:
     """`progress` hears of the entries done, their total, and the bytes of the runs checked."""
 
     def __init__(
-        self, store: ObjectStore, *, read_data: bool, progress: Callable[[int, int, int], None] = lambda *_: None
+        self,
+        store: ObjectStore,
+        *,
+        read_data: bool,
+        progress: Callable[[int, int, int], None] = lambda *_: None,
+        unlock: Unlock = without_keys,
     ) -> None:
+        self._unlock = unlock
         self._store = store
         self._read_data = read_data
         self._progress = progress
@@ -90,7 +107,19 @@ class ArchiveCheck:
         for check in self._checks.values():
             await check.check_manifests()
             self._report.damage |= check.damage
+            await self._try_keys(check)
         return self._report
+
+    async def _try_keys(self, check: TableCheck) -> None:
+        """The objects can be checked by someone who has no key service."""
+        for keys in check.keys:
+            try:
+                await self._unlock(keys)
+            except NoKeyServiceError as error:
+                if (text := f"a key was not tried. {error}") not in self._report.warnings:
+                    self._report.warnings.append(text)
+            except ArchiveKeyError as error:
+                self._report.key_problems.append(f"{check.folder.data}: {error}")
 
     def _add(self, finding: Finding | None) -> None:
         if finding is None:

@@ -18,11 +18,14 @@ from trizone.cli.cluster_backups.verify import ArchiveCheck, Finding, Report
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, locate
 from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of
+from trizone.cluster.archive.keys import unlock_with
 from trizone.cluster.archive.manifest import Period
 from trizone.cluster.catalog.convert import update_from_wire
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.configuration import environment_values
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.errors import ClientError, CommandError
@@ -34,23 +37,24 @@ LOG_PAUSE_S: Final = 5.0
 
 
 def verify_archive(arguments: argparse.Namespace) -> int:
-    """Returns 1 if anything is missing or damaged. Raises CommandError."""
+    """Returns 1 if anything is missing or damaged, or a key cannot be used. Raises CommandError."""
     total = Report()
     for settings, cluster in _targets(arguments):
         with open_archive(settings) as store, _Progress() as progress:
-            report = asyncio.run(
-                ArchiveCheck(store, read_data=arguments.read_data, progress=progress.show).verify(cluster)
-            )
+            unlock = unlock_with(settings, SystemClock(), SystemRandom())
+            check = ArchiveCheck(store, read_data=arguments.read_data, progress=progress.show, unlock=unlock)
+            report = asyncio.run(check.verify(cluster))
         if cluster is None and not report.findings:
             raise CommandError(f"There is no archive of Trizone at {settings.archive}.", code=1)
         total.findings += report.findings
         total.damage |= report.damage
         total.warnings += report.warnings
+        total.key_problems += report.key_problems
     if arguments.json:
         print(json.dumps(_as_json(total), indent=2))
     else:
         _show(total, read_data=arguments.read_data)
-    return int(not total.is_clean)
+    return int(not total.is_clean or bool(total.key_problems))
 
 
 def _targets(arguments: argparse.Namespace) -> Iterator[tuple[Settings, CatalogCopy | None]]:
@@ -132,6 +136,8 @@ def _show(report: Report, *, read_data: bool) -> None:
         print()
     for key, what in sorted(report.damage.items()):
         print(printable(f"{key}: {what}"))
+    for problem in report.key_problems:
+        print(printable(problem))
     for warning in report.warnings:
         print(printable(f"warning: {warning}"))
     lost = sum(each.restorable != "yes" for each in report.findings)
@@ -140,6 +146,8 @@ def _show(report: Report, *, read_data: bool) -> None:
     elif not report.is_clean:
         whole = f"{lost} of {len(report.findings)} cannot be restored in full" if lost else "all can still be restored"
         print(f"Found {counted(len(report.damage), 'missing or damaged object')}; {whole}.")
+    elif report.key_problems:
+        print("No object is missing or damaged, but restores need the keys above.")
     elif read_data:
         print("Everything can be restored: every object was read, and has its checksum.")
     else:
@@ -169,4 +177,5 @@ def _as_json(report: Report) -> dict[str, Any]:
         "entries": entries,
         "damage": [{"key": key, "problem": what} for key, what in sorted(report.damage.items())],
         "warnings": report.warnings,
+        **({"key_problems": report.key_problems} if report.key_problems else {}),
     }

@@ -12,6 +12,7 @@ from trizone.cluster.archive.folder import FoundManifest, TableFolder, decode_ma
 from trizone.cluster.archive.manifest import Period, Run, RunList, TableManifest, TableSnapshot
 from trizone.cluster.archive.records import ArchivedPeriod
 from trizone.cluster.objects.store import NoSuchKeyError
+from trizone.dynamo.table import TableKeys
 
 LOOKS_MAX: Final = 5
 MISSING: Final = "missing"
@@ -23,6 +24,7 @@ class TableCheck:
     """`damage` has what is wrong with each key. Every coroutine raises the store's errors, but never for damage.
 
     Without `read_data`, a run counts as intact if it exists and is long enough. `advance` hears of each run's bytes.
+    It needs no key, and collects in `keys` those that restores would need.
     """
 
     def __init__(
@@ -30,6 +32,7 @@ class TableCheck:
     ) -> None:
         self.folder = folder
         self.damage: dict[str, str] = {}
+        self.keys: list[TableKeys] = []
         self._read_data = read_data
         self._advance = advance
         self._sizes: dict[str, int] | None = None
@@ -49,6 +52,7 @@ class TableCheck:
             except ArchiveDamagedError as error:
                 await self._note(error.name)
                 return False
+            self._need(contents.keys)
             for name in damaged - known:
                 await self._note(name)
             if source.backup:
@@ -64,6 +68,7 @@ class TableCheck:
             self.damage, periods = dict(known), list[Period]()
             found = await self.folder.find_manifest()
             self.damage |= dict.fromkeys(found.damaged, DAMAGED)
+            self._need(found.manifest.keys)
             for snapshot in reversed(found.manifest.snapshots):
                 if not (last_only and periods) and (period := await self._period(found.manifest, snapshot, within)):
                     periods = _joined(period, periods)
@@ -90,6 +95,10 @@ class TableCheck:
                 continue  # it was replaced
             else:
                 self.damage |= {} if is_whole_document(data) else {key: HALF_DAMAGED}
+
+    def _need(self, keys: TableKeys | None) -> None:
+        if keys is not None and keys not in self.keys:
+            self.keys.append(keys)
 
     async def _period(self, manifest: TableManifest, snapshot: TableSnapshot, within: Period) -> Period | None:
         """The intact part of the snapshot's times. An earlier snapshot may stand in for it."""
@@ -143,7 +152,7 @@ class TableCheck:
             if self._read_data:
                 verify_run(run, await self.folder.get(run.name))
             elif listed_size is None or listed_size < run.size:  # it may be newer than the listing, or in a parent
-                await self.folder.index(run)
+                await self.folder.packed_index(run)
         except ArchiveDamagedError:
             await self._note(run.name)
         else:

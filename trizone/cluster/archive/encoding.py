@@ -3,6 +3,8 @@
 A run is a series of blocks and then their index, each zlib-compressed MessagePack. The manifest has the index's CRC-32,
 the index has each block's, and each item keeps the one from its store. A document is two equal copies of: format
 version (1 byte), CRC-32 (4, little-endian), zlib-compressed JSON. Either copy is enough, also in a shortened file.
+
+In an encrypted run, each compressed block and the index is an envelope, and the checksums are those of the envelopes.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ import msgspec
 from isal import isal_zlib
 
 from trizone.cluster.archive.manifest import Run
+from trizone.cluster.encryption.envelope import EnvelopeError, TableCipher
 from trizone.cluster.objects.store import ObjectStoreError
 from trizone.dynamo.checksum import crc32
 
@@ -46,6 +49,12 @@ class ArchiveDamagedError(ObjectStoreError):
         return note.partition("object ")[2].partition(" is ")[0] if note.startswith(cls.code) else ""
 
 
+class ArchiveKeyError(ObjectStoreError):
+    """An object's key cannot be used. That says nothing about the object."""
+
+    code = "KeyRefused"
+
+
 class Block(NamedTuple):
     """An entry of a run's index. No key of the block is outside `first_key` to `last_key`."""
 
@@ -66,24 +75,49 @@ class RunBuilder:
     """Collects the blocks of one run, in key order."""
 
     def __init__(self) -> None:
-        self._data = bytearray()
-        self._blocks: list[Block] = []
+        self._parts: list[tuple[bytes, bytes, int, bytes]] = []
         self.raw_size = self._rows = 0
 
     def add(self, rows: bytes, first_key: bytes, last_key: bytes) -> None:
         """Add a block of rows in MessagePack."""
-        packed, start = isal_zlib.compress(rows, 1), len(self._data)
-        self._data += packed
-        self._blocks.append(Block(first_key, last_key, start, len(self._data), len(rows), crc32(packed)))
+        self._parts.append((first_key, last_key, len(rows), isal_zlib.compress(rows, 1)))
         self.raw_size += len(rows)
         self._rows += _array_length(rows)
 
-    def finish(self, name: str) -> tuple[Run, bytes]:
+    def finish(self, name: str, cipher: TableCipher | None = None) -> tuple[Run, bytes]:
         """The run's description and its object. It needs at least one block."""
-        index = isal_zlib.compress(msgspec.msgpack.encode(self._blocks), 1)
-        data = b"".join((self._data, index))
-        last_key = self._blocks[-1].last_key
-        return Run(name, len(data), self.raw_size, len(self._data), crc32(index), last_key, rows=self._rows), data
+
+        def sealed(plain: bytes, start: int) -> bytes:
+            return plain if cipher is None else cipher.seal(plain, _place(name, start))
+
+        parts, blocks, end = [], [], 0
+        for first_key, last_key, raw_size, packed in self._parts:
+            parts.append(part := sealed(packed, end))
+            blocks.append(Block(first_key, last_key, end, end := end + len(part), raw_size, crc32(part)))
+        index = sealed(isal_zlib.compress(msgspec.msgpack.encode(blocks), 1), end)
+        data = b"".join((*parts, index))
+        last_key, crc = sealed(blocks[-1].last_key, len(data)), None if cipher is None else crc32(data)
+        return Run(name, len(data), self.raw_size, end, crc32(index), last_key, rows=self._rows, sealed_crc=crc), data
+
+
+def _place(name: str, start: int) -> bytes:
+    """The associated data of an envelope. It has no folder, because forks copy objects."""
+    return f"archive/{name}/{start}".encode()
+
+
+def _opened(run: Run, data: bytes, start: int, cipher: TableCipher | None) -> bytes:
+    """The data has passed a checksum, so only the key can be at fault."""
+    if not run.is_sealed:
+        return data
+    if cipher is not None:
+        with contextlib.suppress(EnvelopeError):
+            return cipher.open(data, _place(run.name, start))
+    raise ArchiveKeyError(f"The archive's object {run.name} is encrypted with another key")
+
+
+def last_key_of(run: Run, cipher: TableCipher | None) -> bytes:
+    """The run's highest row key. Raises ArchiveKeyError."""
+    return _opened(run, run.last_key, run.size, cipher)
 
 
 def _array_length(packed: bytes) -> int:
@@ -101,17 +135,24 @@ def in_blocks(rows: Sequence[ChangeRow]) -> Iterator[Sequence[ChangeRow]]:
             start, size = end, 0
 
 
-def unpack(name: str, packed: bytes, crc: int, decoder: msgspec.msgpack.Decoder[T]) -> T:
-    """Decode a block or an index. Raises ArchiveDamagedError."""
+def unpack(
+    run: Run, block: Block | None, packed: bytes, decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None = None
+) -> T:
+    """Decode a block, or else the index. Raises ArchiveDamagedError and ArchiveKeyError."""
+    start, crc = (run.index_at, run.index_crc) if block is None else (block.start, block.crc)
     if crc32(packed) != crc:
-        raise ArchiveDamagedError(name)
-    return decoder.decode(isal_zlib.decompress(packed))
+        raise ArchiveDamagedError(run.name)
+    return decoder.decode(isal_zlib.decompress(_opened(run, packed, start, cipher)))
 
 
 def verify_run(run: Run, data: bytes) -> None:
-    """Check every byte of a run's object. Raises ArchiveDamagedError."""
-    blocks = unpack(run.name, data[run.index_at : run.size], run.index_crc, INDEX)
-    if any(crc32(data[block.start : block.end]) != block.crc for block in blocks):
+    """Check every byte of a run's object, without a key. Raises ArchiveDamagedError."""
+    if run.is_sealed:
+        is_intact = crc32(data[: run.size]) == run.sealed_crc
+    else:
+        blocks = unpack(run, None, data[run.index_at : run.size], INDEX)
+        is_intact = all(crc32(data[block.start : block.end]) == block.crc for block in blocks)
+    if not is_intact:
         raise ArchiveDamagedError(run.name)
 
 

@@ -12,10 +12,14 @@ from msgspec.structs import replace
 
 from trizone.cluster.archive import names
 from trizone.cluster.archive.encoding import INDEX, ArchiveDamagedError, Block, decode_document, unpack
+from trizone.cluster.archive.keys import Unlock, without_keys
 from trizone.cluster.archive.manifest import Contents, Period, Run, RunList, TableManifest, TableSnapshot
 from trizone.cluster.archive.names import Retired, root_prefix
 from trizone.cluster.archive.records import ArchivedPeriod, BackupManifest, Fork
+from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore, ObjectStoreError, StoreUnavailableError
+from trizone.dynamo.checksum import crc32
+from trizone.dynamo.table import TableKeys
 
 T = TypeVar("T")
 LISTINGS_MAX: Final = 5
@@ -64,11 +68,12 @@ def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:
 class TableFolder:
     """The table with the id `table` in the history `root`. Every method raises ObjectStoreError.
 
-    A fork reads the objects that it has not copied yet from its parents.
+    A fork reads the objects that it has not copied yet from its parents. Only reading rows needs `unlock`.
     """
 
-    def __init__(self, store: ObjectStore, root: str, table: int) -> None:
+    def __init__(self, store: ObjectStore, root: str, table: int, unlock: Unlock = without_keys) -> None:
         self.store = store
+        self._unlock = unlock
         self.root = root
         self.table = table
         self.manifests, self.data, self.backups, self.retired = (
@@ -151,7 +156,13 @@ class TableFolder:
     async def contents_from(self, manifest: TableManifest, snapshot: TableSnapshot, time: int) -> Contents:
         """The snapshot may be later than `time`, if the manifest has all changes between them."""
         period = Period(min(snapshot.first, time) + 1, max(time, snapshot.last))
-        return Contents(time, period, tuple(await self.runs(snapshot)), tuple(await self.change_runs(manifest, period)))
+        items, changes = tuple(await self.runs(snapshot)), tuple(await self.change_runs(manifest, period))
+        keys = manifest.keys if any(run.is_sealed for run in items + changes) else None
+        return Contents(time, period, items, changes, keys=keys)
+
+    async def cipher(self, keys: TableKeys | None) -> TableCipher | None:
+        """For the keys of a manifest or of contents. Raises ArchiveKeyError."""
+        return None if keys is None else await self._unlock(keys)
 
     async def get(self, name: str, start: int = 0, end: int | None = None) -> bytes:
         """A range of a run or a list."""
@@ -183,19 +194,27 @@ class TableFolder:
         older = [run for each in lists for run in await self.runs(each)]
         return [run for run in (*older, *manifest.runs) if period.overlaps(run.first, run.last)]
 
-    async def index(self, run: Run) -> list[Block]:
-        """The run's blocks. S3 refuses a range beyond a shortened object, which must not pass for an outage."""
+    async def index(self, run: Run, cipher: TableCipher | None = None) -> list[Block]:
+        """The run's blocks."""
+        return unpack(run, None, await self.packed_index(run), INDEX, cipher)
+
+    async def packed_index(self, run: Run) -> bytes:
+        """The intact end of a run. S3 refuses a range beyond a shortened object, which must not pass for an outage."""
         try:
             packed = await self.get(run.name, run.index_at, run.size)
         except StoreUnavailableError:
             packed = (await self.get(run.name))[run.index_at : run.size]
-        return unpack(run.name, packed, run.index_crc, INDEX)
+        if crc32(packed) != run.index_crc:
+            raise ArchiveDamagedError(run.name)
+        return packed
 
-    async def rows(self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T]) -> AsyncIterator[T]:
+    async def rows(
+        self, run: Run, blocks: list[Block], decoder: msgspec.msgpack.Decoder[T], cipher: TableCipher | None
+    ) -> AsyncIterator[T]:
         """The rows of each of these consecutive blocks. Other tasks run between two blocks."""
         if blocks:
             start = blocks[0].start
             data = await self.get(run.name, start, blocks[-1].end)
             for block in blocks:
-                yield unpack(run.name, data[block.start - start : block.end - start], block.crc, decoder)
+                yield unpack(run, block, data[block.start - start : block.end - start], decoder, cipher)
                 await asyncio.sleep(0)

@@ -11,10 +11,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
-from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow
+from trizone.cluster.archive.encoding import CHANGES, ITEMS, ArchiveDamagedError, Block, ChangeRow, ItemRow, last_key_of
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
 from trizone.cluster.archive.manifest import Contents, Period, Run
 from trizone.cluster.archive.records import ArchivedPeriod
+from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.dynamo.keys import next_key
@@ -70,9 +71,10 @@ async def items_of(folder: TableFolder, source: ArchivedPeriod, keys: KeyRange) 
 async def items_at(folder: TableFolder, contents: Contents, keys: KeyRange) -> AsyncGenerator[list[PastItem], None]:
     """Pages of the table at the time of `contents`. Raises ObjectStoreError and CorruptItem."""
     runs, fold = contents.snapshot, partial(state_at, contents.time)
-    async for part, changes in _folded(folder, contents.changes, contents.period, keys, fold):
+    cipher = await folder.cipher(contents.keys)
+    async for part, changes in _folded(folder, cipher, contents.changes, contents.period, keys, fold):
         changed, done = sorted(changes), 0
-        async for rows in _snapshot_rows(folder, runs, part):
+        async for rows in _snapshot_rows(folder, cipher, runs, part):
             end = bisect_right(changed, rows[-1][0])
             merged = dict(rows) | {key: changes[key][3] for key in changed[done:end]}
             done = end
@@ -94,7 +96,8 @@ async def changes_in(folder: TableFolder, period: Period, keys: KeyRange) -> Asy
     if not manifest.covers(period):
         raise NotArchivedError
     period = Period(period.first + 1, period.last)
-    async for _, changes in _folded(folder, await folder.change_runs(manifest, period), period, keys, _joined):
+    runs, cipher = await folder.change_runs(manifest, period), await folder.cipher(manifest.keys)
+    async for _, changes in _folded(folder, cipher, runs, period, keys, _joined):
         for page in _pages(_net_changes(changes)):
             yield page
 
@@ -127,27 +130,30 @@ def _pages(records: Iterable[_Record]) -> Iterator[list[_Record]]:
         yield page
 
 
-async def _snapshot_rows(folder: TableFolder, runs: Sequence[Run], keys: KeyRange) -> AsyncIterator[list[ItemRow]]:
-    first, last = (bisect_left(runs, key, key=attrgetter("last_key")) for key in (keys.low, keys.high))
+async def _snapshot_rows(
+    folder: TableFolder, cipher: TableCipher | None, runs: Sequence[Run], keys: KeyRange
+) -> AsyncIterator[list[ItemRow]]:
+    first, last = (bisect_left(runs, key, key=partial(last_key_of, cipher=cipher)) for key in (keys.low, keys.high))
     for run in runs[first : last + 1]:
-        async for rows in folder.rows(run, _overlapping(await folder.index(run), keys), ITEMS):
+        async for rows in folder.rows(run, _overlapping(await folder.index(run, cipher), keys), ITEMS, cipher):
             if inside := [row for row in rows if keys.low <= row[0] < keys.high]:
                 yield inside
 
 
 async def _folded(
     folder: TableFolder,
+    cipher: TableCipher | None,
     runs: Sequence[Run],
     period: Period,
     keys: KeyRange,
     fold: Callable[[ChangeRow | None, ChangeRow], ChangeRow],
 ) -> AsyncIterator[tuple[KeyRange, _Folded]]:
     """Consecutive ranges that make up `keys`, each with one row for every item that changed in the period."""
-    indexed = [(run, await folder.index(run)) for run in runs]
+    indexed = [(run, await folder.index(run, cipher)) for run in runs]
     for part in _ranges([block for _, index in indexed for block in _overlapping(index, keys)], keys):
         folded: _Folded = {}
         for run, index in indexed:
-            async for rows in folder.rows(run, _overlapping(index, part), CHANGES):
+            async for rows in folder.rows(run, _overlapping(index, part), CHANGES, cipher):
                 for row in rows:
                     if period.first <= row[1] <= period.last and part.low <= row[0] < part.high:
                         folded[row[0]] = fold(folded.get(row[0]), row)

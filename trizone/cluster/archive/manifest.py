@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from trizone.dynamo.table import TableKeys
+
 FOREVER: Final = 1 << 62
 DAY_MS: Final = 86_400_000
 RUN_BYTES = 4 << 20
@@ -48,6 +50,13 @@ class Run(msgspec.Struct, frozen=True, omit_defaults=True):
     level: int = 0
     rows: int = 0
     """0 in a run of release 288832b."""
+    sealed_crc: int | None = None
+    """Set if the run and `last_key` are encrypted: the CRC-32 of the whole object, which is checked without a key."""
+
+    @property
+    def is_sealed(self) -> bool:
+        """Whether it is encrypted."""
+        return self.sealed_crc is not None
 
 
 class RunList(msgspec.Struct, frozen=True):
@@ -66,7 +75,7 @@ class TableSnapshot(RunList, frozen=True):
     until: int = FOREVER
 
 
-class Contents(msgspec.Struct, frozen=True):
+class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
     """The runs that restore a table at `time`: a snapshot's, and those with the changes of `period`."""
 
     time: int
@@ -75,6 +84,8 @@ class Contents(msgspec.Struct, frozen=True):
     changes: tuple[Run, ...]
     items: int | None = None
     """How many items they add up to, if that was counted."""
+    keys: TableKeys | None = None
+    """Set if some of them are encrypted. A backup keeps the wrapping that it was made with."""
 
     @property
     def runs(self) -> tuple[Run, ...]:
@@ -115,6 +126,12 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     scrubbed_at: int = 0
     inherited: bool = False
     """Some of its objects are only in a parent's folder yet."""
+    keys: TableKeys | None = None
+    """The table's keys, which encrypt new runs and open all of them."""
+    sealed_since: int = 0
+    """No change from this time on is in a plain run."""
+    plain_below: str = ""
+    """The objects with lower names are from before `keys`. Empty once the folder has none of them."""
     name: str = ""
     """Its object's name. Empty in memory."""
 
@@ -171,6 +188,12 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
 def with_snapshot(manifest: TableManifest, snapshot: TableSnapshot) -> TableManifest:
     """Add a snapshot, which takes over from the one before it."""
     return replace(manifest, snapshots=(*_ended(manifest.snapshots, snapshot.first), snapshot))
+
+
+def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) -> TableManifest:
+    """A plain snapshot is replaced as a damaged one is, so that it leaves the recovery window in time."""
+    since = manifest.clock and manifest.clock + 1
+    return replace(manifest, keys=keys, sealed_since=since, damaged_at=since, plain_below=plain_below)
 
 
 def closed(manifest: TableManifest) -> TableManifest:

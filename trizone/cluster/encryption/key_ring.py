@@ -187,17 +187,20 @@ def _alike(one: KeyRefusedError | None, other: KeyRefusedError | None) -> bool:
     )
 
 
-def key_ring_of(settings: Settings, clock: Clock, random: RandomSource) -> KeyRing | None:
-    """The ring of the configured key service, if there is one. Raises SettingsError if the key file is unusable."""
-    service: KeyService
+def key_service_of(settings: Settings, clock: Clock, random: RandomSource) -> KeyService | None:
+    """The configured key service, if there is one. Raises SettingsError if the key file is unusable."""
     if settings.kms_endpoint:
         from trizone.cluster.encryption.kms import KmsService
 
-        service = KmsService(settings, clock)
-    elif settings.encryption_key_file:
+        return KmsService(settings, clock)
+    if settings.encryption_key_file:
         from trizone.cluster.encryption.key_file import KeyFileService
 
-        service = KeyFileService(settings, random)
-    else:
-        return None
-    return KeyRing(service, clock, random, settings.key_check_interval)
+        return KeyFileService(settings, random)
+    return None
+
+
+def key_ring_of(settings: Settings, clock: Clock, random: RandomSource) -> KeyRing | None:
+    """The ring of `key_service_of`."""
+    service = key_service_of(settings, clock, random)
+    return None if service is None else KeyRing(service, clock, random, settings.key_check_interval)

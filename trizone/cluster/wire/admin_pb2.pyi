@@ -225,7 +225,7 @@ class StatusReply(_message.Message):
     def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from")
+    __slots__ = ("location", "size", "tables", "lag_seconds", "damaged", "problems", "history", "forked_from", "plain_tables")
     LOCATION_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
@@ -234,6 +234,7 @@ class ArchiveStatus(_message.Message):
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     FORKED_FROM_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_TABLES_FIELD_NUMBER: _ClassVar[int]
     location: str
     size: int
     tables: int
@@ -242,7 +243,8 @@ class ArchiveStatus(_message.Message):
     problems: _containers.RepeatedScalarFieldContainer[str]
     history: str
     forked_from: str
-    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ...) -> None: ...
+    plain_tables: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, location: _Optional[str] = ..., size: _Optional[int] = ..., tables: _Optional[int] = ..., lag_seconds: _Optional[float] = ..., damaged: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., history: _Optional[str] = ..., forked_from: _Optional[str] = ..., plain_tables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ArchiveRequest(_message.Message):
     __slots__ = ("cluster_id", "table", "probe", "process")
