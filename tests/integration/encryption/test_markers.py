@@ -213,7 +213,6 @@ def test_nothing_shows_a_marker_with_encryption(tmp_path, monkeypatch):
 
 def test_the_same_search_finds_the_markers_without_encryption(tmp_path):
     found = run(tmp_path)
-    print({kind: len(markers) for kind, markers in found.items()})
     everything = {f"{SECRET}{each}{part}" for each in ON_NODES for part in ("Name", "Value")}
     assert everything <= found[f"{EAST}/nodes/partitions"] & found[f"{EAST}/nodes/log"]
     assert {f"{SECRET}EventualValue", f"{SECRET}StrongValue"} <= found[f"{WEST}/nodes/partitions"]
@@ -225,5 +224,6 @@ def test_the_same_search_finds_the_markers_without_encryption(tmp_path):
         f"{REGIONS[2]}/nodes/log",
     ):
         assert SECRET in found[kind], kind
+    assert SECRET in found["output"]
     for kind in ("archive/data", "archive/manifests", "archive/backups"):
         assert SORT_KEY in found[kind], kind

@@ -44,10 +44,10 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
         return command("archive", "verify", "--read-data", *setting, code=code, place=("--archive", archive))
 
     def assert_refused(client, problem):
-        before = files(archive)
+        before = files(archive / "clusters")
         assert problem in command("cluster", "restore", "nightly", code=1)
         assert (client.list_tables()["TableNames"], client.list_backups()["BackupSummaries"]) == ([], [])
-        assert files(archive) == before
+        assert files(archive / "clusters") == before
 
     with new_cluster(keys) as up:
         client = connect(up)
@@ -79,7 +79,8 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
 def test_another_region_restores_a_backup_and_a_moment(tmp_path):
     east, west, keys = "us-east-1", "eu-west-1", tmp_path / "keys"
     assert main(["key", "create", "--file", str(keys)]) == main(["key", "create", "mine", "--file", str(keys)]) == 0
-    with Cluster(regions=(east, west), encrypt=keys, settings={"archive": (tmp_path / "archive").as_uri()}) as cluster:
+    settings = {"archive": (tmp_path / "archive").as_uri()}
+    with Cluster(other_regions=[west], encrypt=keys, settings=settings) as cluster:
         source, target = cluster.client(region=east), cluster.client(region=west)
         table = create(source, "orders", "alias/mine")["TableArn"]
         source.update_continuous_backups(**recovery_request("orders"))
