@@ -22,7 +22,7 @@ from tests.simulation.encryption.stories import (
 )
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.snapshot_cluster import SMALL, run
-from tests.simulation.splits.test_recovery import active, filled, finished, order
+from tests.simulation.splits.steps import active, filled, finished, order
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode import replica_reports
 from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
