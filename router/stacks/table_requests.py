@@ -426,7 +426,7 @@ def check_replica(table: Table, region: str, *, is_wanted: bool) -> None:
 STAGES: Final = (
     (billing, ceilings, stream, encryption, new_indexes, protection, recovery, attachments, insights, new_replicas),
     (old_replicas, settled_replicas, stream, auto_scaling, kinesis, old_indexes, warmth, table_class),
-    (dissolving, settled_replicas),
+    (dissolving, settled_replicas, stream),
     (time_to_live,),
 )
 """All resources pass a stage before any enters the next. What is hard to undo comes late, when little can fail."""

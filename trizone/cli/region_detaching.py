@@ -9,6 +9,7 @@ from typing import Any
 from trizone.client.cluster_client import ClusterClient
 from trizone.errors import CommandError
 from trizone.local.terminal import printable
+from trizone.replicator.strong.journal import DISSOLVED
 from trizone.router.admin.commands import DetachTable
 
 POLL_S = 0.2
@@ -28,7 +29,7 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         "acknowledged. If those regions return, they go on with a separate table of this name.",
         file=sys.stderr,
     )
-    if status is not None and status.leader and not status.trouble and journal.state != "FORCED":
+    if status is not None and status.leader and journal.state != "FORCED" and DISSOLVED not in status.trouble:
         advice = "Dissolve the table with UpdateTable, which loses nothing"
         raise CommandError(f"Another region still answers, so nothing was changed. {advice}.", code=1)
     if not unsafe:

@@ -49,8 +49,9 @@ def test_a_rollback_dissolves_the_table_that_it_made_strong(stack, cluster, refu
     stack.deploy(Orders=ALONE)
     refuse("CreateTable")
     later = table(policies={"DependsOn": "Orders"})
-    assert stack.deploy(Orders=strong_table(THERE, witness=THIRD), Later=later) == "UPDATE_ROLLBACK_COMPLETE"
-    assert not GLOBAL_MEMBERS & stack.table().keys()
+    streamed = strong_table(THERE, witness=THIRD, StreamSpecification={"StreamViewType": "KEYS_ONLY"})
+    assert stack.deploy(Orders=streamed, Later=later) == "UPDATE_ROLLBACK_COMPLETE"
+    assert not {*GLOBAL_MEMBERS, "StreamSpecification"} & stack.table().keys()
     is_gone(cluster, stack.fill())
 
 
