@@ -52,10 +52,12 @@ def _run(action: Action, arguments: argparse.Namespace) -> int:
 
 
 def _key_file_of(arguments: argparse.Namespace) -> Path:
+    from trizone.cluster.encryption.key_file import read_keys
     from trizone.cluster.runtime.text_files import TextError, parse_toml
     from trizone.local.data_directory import clusters_in
 
     target = locate(arguments)
+    default_keys: set[str] = set()
     if isinstance(target, Endpoint):
         raise needs_settings(target, "name the key file with --file")
     if isinstance(target, SettingsFiles):
@@ -67,7 +69,9 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
                 raise CommandError(f"{path} cannot be read: {getattr(error, 'strerror', error)}.") from None
         files = {os.environ.get("TRIZONE_ENCRYPTION_KEY_FILE") or str(settings.get("encryption_key_file", ""))}
     else:
-        files = {cluster.encryption_key_file for each in clusters_in(target) if (cluster := each.cluster())}
+        clusters = [cluster for each in clusters_in(target) if (cluster := each.cluster())]
+        files = {cluster.encryption_key_file for cluster in clusters}
+        default_keys = {cluster.encryption_key for cluster in clusters} - {""}
     if not (files := files - {""}):
         raise CommandError(
             "This cluster has no encryption key file: start it with trizone up --encrypt, or name one with --file. "
@@ -75,7 +79,12 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
         )
     if len(files) > 1:
         raise CommandError("These regions have different key files; name one region's folder with --data.")
-    return Path(files.pop())
+    file = Path(files.pop())
+    if default_keys and read_keys(file)[0].id not in default_keys:  # a change would ask to overwrite the good copies
+        raise CommandError(
+            f"{file} is not the key file of this cluster, which has the key {min(default_keys)}; put that file back."
+        )
+    return file
 
 
 def _create(arguments: argparse.Namespace, path: Path) -> None:
@@ -131,7 +140,7 @@ def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None
         if is_default and not enabled:
             raise CommandError(
                 "The default key also encrypts the cluster's own tables, so it cannot be disabled; create another key, "
-                "or try trizone fault key-disabled.",
+                "or try trizone fault add key-disabled.",
                 code=1,
             )
         return replace(key, enabled=enabled)

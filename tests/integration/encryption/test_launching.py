@@ -42,6 +42,17 @@ def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):
     assert found(data, encryption_key_file=moved) == found(data)
 
 
+@pytest.mark.parametrize("action", [["list"], ["create", "mine"], ["rotate"]])
+def test_key_commands_refuse_another_file_in_the_place_of_the_clusters(tmp_path, capsys, action):
+    path = Path(found(data := tmp_path / "data", encrypt=True).encryption_key_file)
+    path.unlink()
+    main(["key", "create", "--file", str(path)])
+    before = path.read_bytes()
+    assert main(["key", *action, "--data", str(data)]) == 2
+    assert "is not the key file of this cluster" in capsys.readouterr().err
+    assert path.read_bytes() == before
+
+
 def test_the_key_file_is_not_put_where_it_is_stolen_or_lost_with_the_data(tmp_path):
     with pytest.raises(CommandError, match="must not lie in the data directory"):
         found(tmp_path, encryption_key_file=tmp_path / "keys")
