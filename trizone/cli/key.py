@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,6 +19,7 @@ from trizone.local.arguments import Parser
 if TYPE_CHECKING:
     from trizone.cluster.encryption.key_file import MasterKey, MasterKeys
 
+VERSIONS_FILE = "key-versions.json"
 Action = Callable[[argparse.Namespace, Path], None]
 
 
@@ -45,10 +49,36 @@ def _run(action: Action, arguments: argparse.Namespace) -> int:
     from trizone.cluster.settings import SettingsError
 
     try:
-        action(arguments, arguments.file or _key_file_of(arguments))
+        path = arguments.file or _key_file_of(arguments)
+        with _version_record(arguments, path):
+            action(arguments, path)
     except SettingsError as error:
         raise CommandError(str(error)) from None
     return 0
+
+
+@contextmanager
+def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]:
+    """Refuse an outdated copy, whose next version would differ from the one that tables use, and note a change."""
+    from trizone.cluster.encryption.key_file import read_keys
+    from trizone.local.data_directory import clusters_in, write_json
+
+    def versions() -> list[str]:
+        return [sha256(version).hexdigest()[:16] for key in read_keys(path) for version in key.versions]
+
+    if arguments.file or not isinstance(target := locate(arguments), Path):
+        yield
+        return
+    records, before = [each.path / VERSIONS_FILE for each in clusters_in(target)], versions()
+    for record in records:
+        with suppress(OSError, ValueError, TypeError):  # only a guard
+            if not set(json.loads(record.read_bytes())) <= set(before):
+                raise CommandError(f"{path} lacks a key or version that it once had; put its newest copy back.")
+    yield
+    if (after := versions()) != before:
+        for record in records:
+            with suppress(OSError):
+                write_json(record, after)
 
 
 def _key_file_of(arguments: argparse.Namespace) -> Path:

@@ -53,7 +53,8 @@ def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
     if journal.standby:
         return *first, *[""] * 5, "no replicator that answered runs this journal"
     silent = journal.silent and f"no answer from {', '.join(journal.silent)}"
-    trouble = Styled("; ".join(filter(None, (journal.trouble, silent))), RED)
+    waits = journal.state == "CREATING" and "needs an answer from all three regions"
+    trouble = Styled("; ".join(filter(None, (journal.trouble, silent, waits))), RED)
     counts = (journal.kept, journal.unapplied, journal.writes, journal.conflicts)
     return *first, journal.leader or Styled("none", RED), *counts, trouble
 

@@ -53,6 +53,17 @@ def test_key_commands_refuse_another_file_in_the_place_of_the_clusters(tmp_path,
     assert path.read_bytes() == before
 
 
+@pytest.mark.parametrize("action", [["create", "mine"], ["rotate"]])
+def test_key_commands_refuse_an_outdated_copy(tmp_path, capsys, action):
+    path = Path(found(data := tmp_path / "data", encrypt=True).encryption_key_file)
+    outdated = path.read_bytes()
+    assert main(["key", *action, "--data", str(data)]) == 0
+    path.write_bytes(outdated)
+    assert main(["key", *action, "--data", str(data)]) == 2
+    assert "put its newest copy back" in capsys.readouterr().err
+    assert path.read_bytes() == outdated
+
+
 def test_the_key_file_is_not_put_where_it_is_stolen_or_lost_with_the_data(tmp_path):
     with pytest.raises(CommandError, match="must not lie in the data directory"):
         found(tmp_path, encryption_key_file=tmp_path / "keys")
