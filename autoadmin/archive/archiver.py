@@ -240,10 +240,12 @@ class Archiver:
 
     def _moved_backups(self) -> Iterator[str]:
         for key, backup in BACKUPS.all(self._context.control.topology.records).items():
-            if backup.lost_s > 0 and self._context.clock.wall() - backup.created - backup.lost_s < 7 * REPORTED_S:
+            gaps = {"the table was locked": backup.locked_s, "objects in the archive were damaged": backup.lost_s}
+            causes, gap_s = " and ".join(cause for cause in gaps if gaps[cause] > 0), sum(gaps.values())
+            if causes and self._context.clock.wall() - backup.created - gap_s < 7 * REPORTED_S:
                 yield (
-                    f"The system backup {key} lacks the last {backup.lost_s:.3f} s before its table's deletion, "
-                    "because objects in the archive were damaged"
+                    f"The system backup {key} lacks the last {gap_s:.3f} s before its table's deletion, "
+                    f"because {causes}"
                 )
 
     def _fork_report(self) -> Iterator[str]:

@@ -115,6 +115,8 @@ class BackupKeeper:
             return False
         if (reading := self._reading) is not None:
             backups = by_time[reading.contents.time]
+            if reading.snapshot is not None and reading.contents.keys is not None:  # the table may have a new key
+                reading.contents = replace(reading.contents, keys=self._writer.saved.keys)
             try:
                 if await self._copy_inherited(reading) and await self._read(reading):
                     await self._judge(reading, backups)
@@ -239,6 +241,8 @@ class BackupKeeper:
     async def _publish(self, key: str, backup: Backup, contents: Contents) -> Backup:
         """Write the backup's manifest, and return the record that names it."""
         claim, folder = self._writer.claim, self._folder
+        if contents.keys is not None:  # a restore gives the new table the key that the record names
+            backup = replace(backup, table=replace(backup.table, sse_key=contents.keys.chosen))
         finished = replace(backup, available=True, source=self._source(key, contents.time))
         if claim.has_histories:
             document = encode_document(BackupManifest(key, finished, contents))

@@ -64,6 +64,7 @@ class Cut:
     items: int
     size: int
     exact: bool
+    """False without a flush, which a locked table cannot have."""
 
 
 def needs_of(topology: Topology) -> dict[int, Needs]:
@@ -156,10 +157,11 @@ def with_changed_backups(catalog: Catalog, backups: Mapping[str, Backup | None])
     return with_records(catalog, BACKUPS, changed)
 
 
-def with_system_backup(catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut) -> CatalogChange:
+def with_system_backup(catalog: Catalog, deletion: CatalogChange, table: Table, cut: Cut, now: float) -> CatalogChange:
     """A table's deletion together with its last backup. Release 288832b would delete an unfinished one."""
     name, time = f"{table.name}$DeletedTableBackup", cut.source.period.last / 1000
     available = not catalog.topology.enabled(Feature.ARCHIVE_HISTORIES)
     backup = Backup(name, recorded_table(table), time, cut.source, cut.items, cut.size, available, exact=cut.exact)
-    backup = replace(backup, expires=time + SYSTEM_BACKUP_S)
+    locked_s = 0.0 if cut.exact else max(0.0, now - time)
+    backup = replace(backup, expires=time + locked_s + SYSTEM_BACKUP_S, locked_s=locked_s)
     return with_records(catalog, BACKUPS, {backup_id(table.name, time, bytes(4)): backup}, deletion) or deletion

@@ -145,7 +145,7 @@ class ArchiveService:
                 f"Attempt to change a resource which is still in use: Table is being backed up: {table.name}. Retry "
                 "later, or disable its point-in-time recovery and delete its unfinished backups"
             )
-        return cut if needs.days and cut and cut.source.period.last else None  # a locked table may have no window yet
+        return cut if needs.days else None
 
     async def await_system_backup(self, table: int) -> None:
         """After a deletion, wait briefly, so that a small table's last backup is AVAILABLE at once."""
@@ -179,9 +179,9 @@ class ArchiveService:
     def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
         """Backups and the snapshot that replaces damaged objects need the live table, unless it is locked."""
         if refusal_of(self._control.topology, cut.source.table):
-            return True
+            return manifest.is_current and manifest.covers(cut.source.period)
         is_mended = manifest.covers(cut.source.period) and manifest.snapshots[-1].first >= manifest.damaged_at
-        return is_mended and not self._needs().get(cut.source.table, Needs()).creating
+        return cut.exact and is_mended and not self._needs().get(cut.source.table, Needs()).creating
 
     def _table_archiver(self, table: int) -> TableArchiver | None:
         return None if self._archiver is None else self._archiver.tables.get(table)

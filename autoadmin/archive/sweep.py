@@ -103,7 +103,8 @@ class Sweeper:
         for _ in self._garbage[:DELETES_PER_STEP]:
             await self._folder.store.delete(self._folder.data + self._garbage[-1])
             self._garbage.pop()
-        if self._may_have_lost_plain and not self._garbage:
+        may_copy_more = needs.unlisted or needs.creating  # from a parent's folder
+        if self._may_have_lost_plain and not (self._garbage or may_copy_more):
             await self._look_for_plain()
 
     async def _look_for_plain(self) -> None:

@@ -215,7 +215,7 @@ class TableArchiver:
         table = self._context.control.topology.live_table(self._table)
         if table is not None and table.encryption is not None and table.encryption != self.manifest.keys:
             self._snapshot = self._snapshot if self.manifest.keys else None
-            await self._writer.use_keys(table.encryption)
+            await self._writer.use_keys(table.encryption, is_inheriting=self.is_inheriting)
 
     async def _maintain(self, answer: Callable[[], None] = lambda: None) -> None:
         """A small backup is finished before its request is answered. The upkeep waits for no space or key."""

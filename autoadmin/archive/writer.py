@@ -95,13 +95,13 @@ class TableWriter:
         if superseded and self.claim.wrote(superseded):
             await self.claim.store.delete(self.folder.manifests + superseded)
 
-    async def use_keys(self, keys: TableKeys) -> None:
+    async def use_keys(self, keys: TableKeys, *, is_inheriting: bool) -> None:
         """Encrypt with these from now on. A catalog that is rolled back to before them inherits nothing of that."""
         await self.claim.renew()
         if self.saved.keys is not None:
             await self.save(replace(self.saved, keys=keys))
         else:
-            has_objects = self.saved.inherited or await names_in(self.claim.store, self.folder.data, names.OBJECT)
+            has_objects = is_inheriting or await names_in(self.claim.store, self.folder.data, names.OBJECT)
             await self.save(with_first_keys(self.saved, keys, self.claim.next_name() if has_objects else ""))
 
     @property

@@ -217,7 +217,7 @@ class Tables:
             change = with_left_targets(catalog, change, request.name, None, self._settings.region)
             if cut is None or cut.source.table != gone[0].id:
                 return change
-            return with_system_backup(catalog, change, gone[0], cut)
+            return with_system_backup(catalog, change, gone[0], cut, self._clock.wall())
 
         topology = await self._control.change(make)
         _log.info("table %s is deleted", request.name)

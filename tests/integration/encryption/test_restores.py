@@ -43,9 +43,9 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
         setting = ("--set", f"encryption_key_file={key_file}") if key_file else ()
         return command("archive", "verify", "--read-data", *setting, code=code, place=("--archive", archive))
 
-    def assert_refused(client, problem):
+    def assert_refused(client, problem, name="nightly"):
         before = files(archive / "clusters")
-        assert problem in command("cluster", "restore", "nightly", code=1)
+        assert problem in command("cluster", "restore", name, code=1)
         assert (client.list_tables()["TableNames"], client.list_backups()["BackupSummaries"]) == ([], [])
         assert files(archive / "clusters") == before
 
@@ -53,6 +53,7 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
         client = connect(up)
         command("key", "create", "mine")
         create(client, "orders", "alias/mine")
+        command("cluster", "backup", "one-key")
         create(client, "prices")
         client.update_continuous_backups(**recovery_request("orders"))
         command("cluster", "backup", "nightly")
@@ -68,7 +69,10 @@ def test_an_empty_cluster_needs_only_the_archive_and_the_key(tmp_path, capsys, m
             assert_refused(connect(up), problem)
     assert "No object is missing or damaged" in verify(wrong, 1)
     with new_cluster(keys) as up:
-        assert_refused(client := connect(up), "KMS key disabled error")
+        assert_refused(client := connect(up), "KMS key disabled error", "one-key")
+        for _ in range(2):
+            assert "orders: not restored, because KMS key disabled" in command("cluster", "restore", "nightly", code=1)
+            assert client.list_tables()["TableNames"] == ["prices"]
         command("key", "enable", "mine")
         assert "Everything can be restored" in verify(keys, 0)
         command("cluster", "restore", "nightly")

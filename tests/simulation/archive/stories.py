@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+
 from tests.simulation.checkers.restores import table_request
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
@@ -10,6 +13,7 @@ from tests.simulation.scenarios.histories import TABLE, ClusterCopy, Histories
 from tests.simulation.scenarios.scenario import started
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
 
 DAY_S = 86_400
 
@@ -60,3 +64,48 @@ def watch(store, method, before):
         return await original(key, *more)
 
     setattr(store, method, watched)
+
+
+class Disk:
+    """Without hard links. It is `ample`, `tight` for copies, at its `reserve`, or `full` to the last inode."""
+
+    def __init__(self, store, state):
+        self.state = state
+        store.link, store.has_ample_room = self._link, self._has_ample_room
+        watch(store, "put", self._refuse)
+
+    async def _link(self, _source, _key):
+        return False
+
+    async def _has_ample_room(self, _key, _size):
+        return self.state == "ample"
+
+    async def _refuse(self, key):
+        if self.state == "full":
+            raise StoreUnavailableError(f"{key}: No space left on device")
+        if self.state == "reserve" and "/data/" in key:
+            raise StoreFullError("full")
+
+
+@contextlib.asynccontextmanager
+async def parted(fork, state):
+    """A copy starts first and deletes the backups, so the original forks. Yields the copy and the disk."""
+    for _ in range(2):
+        await fork.back_up()
+        await fork.write()
+    await fork.stop()
+    other = ClusterCopy(fork.world, "other", fork)
+    try:
+        await other.start()
+        await other.note_moment()
+        while other.backups:
+            await other.delete_backup()
+        await asyncio.sleep(2)
+        disk = Disk(fork.world.store, state)
+        await fork.start()
+        await fork.until(lambda: "waits for free space" in problems(fork), "wait")
+        await other.write()
+        await asyncio.sleep(2)
+        yield other, disk
+    finally:
+        await other.cluster.close()

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
+from unittest.mock import patch
 
-from tests.simulation.archive.stories import DAY_S, problems, restored, run
+from tests.simulation.archive.stories import DAY_S, parted, problems, restored, run
 from tests.simulation.checkers.plain_data import plain_objects
-from tests.simulation.checkers.restores import table_request
+from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.harness.keys import OTHER_KEYS, REFUSED
 from tests.simulation.scenarios.histories import TABLE
 from tests.support.encrypted_tables import under
+from trizone.autoadmin.archive.backups import BackupKeeper
+from trizone.autoadmin.archive.snapshot import SnapshotCopy
+from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.cli.cluster_backups.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.folder import TableFolder
@@ -44,6 +48,32 @@ async def refusal(copy, arn):
 
 async def at(copy, moment):
     return await copy.restored("RestoreTableToPointInTime", SourceTableName=TABLE, RestoreDateTime=moment[0])
+
+
+def stall(monkeypatch, owner, method):
+    """The method makes no progress until `monkeypatch.undo()`. Returns a list that grows with each call."""
+    calls = []
+    monkeypatch.setattr(owner, method, lambda *_: calls.append(method) or asyncio.sleep(0.1))
+    return calls
+
+
+async def encrypt(copy):
+    await copy.stop()
+    copy.cluster.keys.configured = True
+    await copy.start()
+    await copy.until(lambda: copy.topology.table_named(TABLE).encryption, "encrypt")
+
+
+async def only_backup(copy):
+    """Its items, once it is finished."""
+    (key,) = BACKUPS.all(copy.topology.records)
+    await copy.until(lambda: BACKUPS.get(copy.topology.records, key).available, "finish the backup")
+    return await restored(copy, [f"arn:aws:dynamodb:us-east-1:000000000000:table/{key}"])
+
+
+async def assert_not_deleted(copy):
+    with patch("tests.simulation.harness.client.PATIENCE", (20, 20)):
+        assert (await copy.client.call("DeleteTable", {"TableName": TABLE})).error == "ResourceInUseException"
 
 
 def test_a_backup_keeps_its_key_and_the_window_follows_the_table():
@@ -103,11 +133,10 @@ def test_a_locked_table_is_deleted_and_its_last_backup_waits_for_the_key():
         await set_locked(copy, locked=True)
         await copy.call("DeleteTable", TableName=TABLE)
         await asyncio.sleep(20)
-        ((key, backup),) = BACKUPS.all(copy.topology.records).items()
+        ((_, backup),) = BACKUPS.all(copy.topology.records).items()
         assert (backup.available, REFUSED in problems(copy), status(copy).damaged) == (False, True, 0)
         copy.cluster.keys.mend()
-        await copy.until(lambda: BACKUPS.get(copy.topology.records, key).available, "finish the backup")
-        assert await restored(copy, [f"arn:aws:dynamodb:us-east-1:000000000000:table/{key}"]) == copy.items
+        assert await only_backup(copy) == copy.items
 
     run_encrypted(story)
 
@@ -116,10 +145,7 @@ def test_plain_objects_stay_readable_and_are_reported_until_they_are_gone():
     async def story(copy, objects):
         await copy.note_moment()
         await copy.back_up()
-        await copy.stop()
-        copy.cluster.keys.configured = True
-        await copy.start()
-        await copy.until(lambda: copy.topology.table_named(TABLE).encryption, "encrypt")
+        await encrypt(copy)
         await copy.write()
         await copy.back_up()
         await copy.note_moment()
@@ -138,5 +164,97 @@ def test_plain_objects_stay_readable_and_are_reported_until_they_are_gone():
         await copy.until(lambda: not status(copy).plain_tables, "lose its plain objects")
         assert not plain_objects(objects)
         assert await restored(copy, new) == new[2]
+
+    run(story)
+
+
+def test_a_backup_takes_the_key_that_its_table_gets_during_the_read_back(monkeypatch):
+    async def story(copy, _objects):
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        reads = stall(monkeypatch, BackupKeeper, "_read")
+        await copy.call("CreateBackup", TableName=TABLE, BackupName="mine")
+        await copy.until(lambda: reads, "read the backup")
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(SECOND))
+        copy.cluster.keys.disabled = {FIRST}
+        monkeypatch.undo()
+        assert await only_backup(copy) == copy.items
+
+    run_encrypted(story)
+
+
+def test_the_last_backup_of_a_long_locked_table_expires_from_the_deletion():
+    async def story(copy, _objects):
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        await copy.note_moment()
+        await set_locked(copy, locked=True)
+        copy.world.clock.skew += 40 * DAY_S
+        await copy.call("DeleteTable", TableName=TABLE)
+        await asyncio.sleep(5)
+        (backup,) = BACKUPS.all(copy.topology.records).values()
+        assert round((backup.expires - copy.world.clock.wall()) / DAY_S) == 35
+        copy.cluster.keys.mend()
+        assert await only_backup(copy) == copy.items
+        assert ("the table was locked" in problems(copy), "damaged" in problems(copy)) == (True, False)
+        copy.world.clock.skew += 8 * DAY_S
+        assert "locked" not in problems(copy)
+
+    run_encrypted(story)
+
+
+def test_a_locked_table_without_its_first_snapshot_is_deleted_only_without_recovery(monkeypatch):
+    async def story(copy, _objects):
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        stall(monkeypatch, SnapshotCopy, "step")
+        await copy.call("UpdateContinuousBackups", **recovery_request(TABLE))
+        await set_locked(copy, locked=True)
+        await assert_not_deleted(copy)
+        await copy.end_recovery()
+        await copy.call("DeleteTable", TableName=TABLE)
+
+    run_encrypted(story)
+
+
+def test_a_table_that_is_unlocked_during_its_deletion_leaves_all_its_writes(monkeypatch):
+    async def story(copy, _objects):
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        await copy.note_moment()
+        copy.world.store.available = False  # so that only the nodes have the next change
+        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "last"}, "version": {"N": "1"}})
+        await set_locked(copy, locked=True)
+        copy.world.store.available = True
+        monkeypatch.setattr(Upkeep, "verify_present", lambda _: set_locked(copy, locked=False))
+        await copy.call("DeleteTable", TableName=TABLE)
+        assert await only_backup(copy) == {**copy.items, "last": "1"}
+
+    run_encrypted(story)
+
+
+def test_a_fork_reports_the_plain_backups_that_it_has_not_copied_yet():
+    async def story(fork, _objects):
+        async with parted(fork, "tight") as (_, disk):
+            await encrypt(fork)
+            await asyncio.sleep(2)
+            for disk.state in ("tight", "ample"):
+                await fork.fail_over()  # a new leader sweeps
+                await asyncio.sleep(5)
+                assert list(status(fork).plain_tables) == [TABLE]
+
+    run(story)
+
+
+def test_a_deletion_waits_for_the_first_encrypted_snapshot(monkeypatch):
+    """Otherwise it would leave a plain system backup, which nobody can delete."""
+
+    async def story(copy, _objects):
+        await copy.note_moment()
+        stall(monkeypatch, SnapshotCopy, "step")
+        await encrypt(copy)
+        await assert_not_deleted(copy)
+        monkeypatch.undo()
+        await copy.call("DeleteTable", TableName=TABLE)
+        assert await only_backup(copy) == copy.items
+        (backup,) = BACKUPS.all(copy.topology.records).values()
+        folder = TableFolder(copy.world.store, backup.source.root, backup.source.table)
+        assert all(each.is_sealed for each in (await folder.contents(backup.source)).runs)
 
     run(story)

@@ -3,66 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 
 import pytest
 
-from tests.simulation.archive.stories import DAY_S, context_of, folder_of, problems, restored, run, watch
+from tests.simulation.archive.stories import DAY_S, context_of, folder_of, parted, problems, restored, run, watch
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy, archived_items
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.cluster.archive.catalog_copy import read_latest
 from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import BACKUPS
-from trizone.cluster.objects.store import StoreFullError, StoreUnavailableError
+from trizone.cluster.objects.store import StoreUnavailableError
 from trizone.router.backups import restore_job
 
 PINNED = "is still copying from this history"
-
-
-class Disk:
-    """Without hard links. It is `ample`, `tight` for copies, at its `reserve`, or `full` to the last inode."""
-
-    def __init__(self, store, state):
-        self.state = state
-        store.link, store.has_ample_room = self._link, self._has_ample_room
-        watch(store, "put", self._refuse)
-
-    async def _link(self, _source, _key):
-        return False
-
-    async def _has_ample_room(self, _key, _size):
-        return self.state == "ample"
-
-    async def _refuse(self, key):
-        if self.state == "full":
-            raise StoreUnavailableError(f"{key}: No space left on device")
-        if self.state == "reserve" and "/data/" in key:
-            raise StoreFullError("full")
-
-
-@contextlib.asynccontextmanager
-async def parted(fork, state):
-    """A copy starts first and deletes the backups, so the original forks. Yields the copy and the disk."""
-    for _ in range(2):
-        await fork.back_up()
-        await fork.write()
-    await fork.stop()
-    other = ClusterCopy(fork.world, "other", fork)
-    try:
-        await other.start()
-        await other.note_moment()
-        while other.backups:
-            await other.delete_backup()
-        await asyncio.sleep(2)
-        disk = Disk(fork.world.store, state)
-        await fork.start()
-        await fork.until(lambda: "waits for free space" in problems(fork), "wait")
-        await other.write()
-        await asyncio.sleep(2)
-        yield other, disk
-    finally:
-        await other.cluster.close()
 
 
 async def pass_time(copy, seconds):

@@ -29,7 +29,7 @@ from trizone.client.users import key_file_of, keyring_at
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
 from trizone.cluster.archive.folder import NotArchivedError, TableFolder
-from trizone.cluster.archive.keys import unlock_with
+from trizone.cluster.archive.keys import KeyUnavailableError, NoKeyServiceError, unlock_with
 from trizone.cluster.archive.records import (
     BACKUPS,
     FALLBACKS,
@@ -93,7 +93,7 @@ async def restore_cluster(
 ) -> None:
     """Return once all tables are ACTIVE. `at` is a time in milliseconds.
 
-    Raises CommandError, after restoring the others if a table is missing or damaged.
+    Raises CommandError, after restoring the others if a table is missing or damaged, or its key is refused.
     """
     await checked_client(admin, store)
     topology = await admin.topology()
@@ -116,7 +116,7 @@ async def restore_cluster(
             earlier[table.name] = fallback
         if entry.is_latest and (warning := await newer_objects(store, copy.root, table, at)):
             _warn(warning)
-    await _check_keys(store, plans, settings)
+    plans = await _check_keys(store, plans, settings, has_begun=len(plans) < len(tables))
     await _add_users(admin, topology, users)
     await _add_backups(admin, store, backups, own)
     if copy.root not in ("", own):
@@ -133,17 +133,26 @@ def _warn(text: str) -> None:
     print(printable(f"warning: {text}"), file=sys.stderr)
 
 
-async def _check_keys(store: ObjectStore, plans: list[_Plan], settings: RouterSettings) -> None:
-    unlock = unlock_with(settings, SystemClock(), SystemRandom())
+async def _check_keys(
+    store: ObjectStore, plans: list[_Plan], settings: RouterSettings, *, has_begun: bool
+) -> list[_Plan]:
+    """A table whose key is refused loses its source. Raises CommandError if the key service may be the wrong one."""
+    unlock, any_works = unlock_with(settings, SystemClock(), SystemRandom()), has_begun
+    refused: dict[str, Choice] = {}
     for definition, (source, _), _history in plans:
         if source is not None:
             folder = TableFolder(store, source.root, source.table, unlock)
             try:
-                await folder.cipher((await folder.contents(source)).keys)
-            except ArchiveKeyError as error:
+                any_works |= await folder.cipher((await folder.contents(source)).keys) is not None
+            except (NoKeyServiceError, KeyUnavailableError) as error:
                 raise CommandError(f"Nothing was restored. Table {definition.name}: {error}", code=1) from None
+            except ArchiveKeyError as error:
+                refused[definition.name] = Choice(None, str(error))
             except (ArchiveDamagedError, NotArchivedError):
                 continue  # its job reports that, or finds an earlier moment
+    if refused and not any_works:
+        raise CommandError(f"Nothing was restored. Table {min(refused)}: {refused[min(refused)].problem}", code=1)
+    return [plan._replace(choice=refused.get(plan.definition.name, plan.choice)) for plan in plans]
 
 
 async def _check_region(store: ObjectStore, copy: CatalogCopy, region: str) -> None:

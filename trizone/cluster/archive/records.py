@@ -85,11 +85,13 @@ class Backup(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether `items` is the storage nodes' count at exactly its moment."""
     foreign: bool = False
     """A cluster restore has listed it here. It stays in the other cluster's folder."""
+    locked_s: float = 0.0
+    """For the system backup of a locked table, the time from its last archived moment to its deletion."""
 
     @property
     def lost_s(self) -> float:
         """By how much damage has moved a system backup ahead of its table's deletion."""
-        return round(self.expires - SYSTEM_BACKUP_S - self.created, 3) if self.expires else 0.0
+        return round(self.expires - SYSTEM_BACKUP_S - self.locked_s - self.created, 3) if self.expires else 0.0
 
     def moved_to(self, source: ArchivedPeriod) -> Backup:
         """An unfinished system backup at an earlier moment."""
