@@ -14,7 +14,7 @@ import msgspec
 
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
-from trizone.dynamo.regions import PRESENT, made_global, next_since, replica_of, with_entry
+from trizone.dynamo.regions import PRESENT, made_global, next_since, readers_of, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import Journal, RegionReplica, Table
 from trizone.router.tables import table_checks as checks
@@ -251,10 +251,12 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         for replica in table.replicas
         if replica.state == "CREATION_FAILED"
     ]
+    # DynamoDB omits EVENTUAL, but both releases show it.
+    is_eventual = bool(readers_of(table) if table.ended_journal else found or failed)
     members = {
         "Replicas": found + failed,
         "GlobalTableWitnesses": witnesses_of(table),
-        "MultiRegionConsistency": table.journal and "STRONG",  # DynamoDB never shows EVENTUAL
+        "MultiRegionConsistency": "STRONG" if table.journal else is_eventual and "EVENTUAL",
     }
     if table.global_version != "2019.11.21" or not any(members.values()):
         return {}

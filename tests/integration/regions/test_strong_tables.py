@@ -320,7 +320,7 @@ def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
         table = strong_table(clients, has_witness=True)
     else:
         here.update_table(TableName=(table := create_table(here)), ReplicaUpdates=[{"Create": {"RegionName": THERE}}])
-        eventually(lambda: shown(here, table) == (None, {THERE: "ACTIVE"}))
+        eventually(lambda: shown(here, table) == ("EVENTUAL", {THERE: "ACTIVE"}))
     item = key("a") | {"text": {"S": "x" * 2500}}
     reply = here.put_item(TableName=table, Item=item, ReturnConsumedCapacity="TOTAL")
     eventually(lambda: get(there, table))
