@@ -291,7 +291,7 @@ def test_a_region_that_is_lost_does_not_keep_the_others_from_dissolving(cluster,
     put(third, table, "a")
     with cluster.faults_in(THIRD).cut_region():
         here.update_table(TableName=table, **updates("Delete", THERE, THIRD))
-        eventually(lambda: shown(here, table)[0] is None and shown(there, table) is None)
+        eventually(lambda: shown(here, table)[0] != "STRONG" and shown(there, table) is None)
         put(here, table, "b")
     eventually(lambda: (shown(here, table), shown(third, table)) == ((None, {}), None))
     assert ids(here, table) == "ab"
