@@ -193,7 +193,8 @@ def old_indexes(state: TableState) -> Requests:
 def stream(state: TableState) -> Requests:
     """Another view type needs a new stream. A rollback comes here again once it has removed its replica."""
     view, current = stream_view(state.wanted), state.live.stream.view if state.live.stream else ""
-    is_held = any(is_replica(state.live, each) for each in state.dropped(lambda each: each.get("Replicas", {})))
+    dropped = state.dropped(lambda each: each.get("Replicas", {}))
+    is_held = state.live.journal is None and any(is_replica(state.live, each) for each in dropped)
     if view != current and state.resource.touches(stream_view) and not is_held:
         if current:
             yield state.request(StreamSpecification={"StreamEnabled": False})

@@ -45,6 +45,18 @@ def test_an_update_makes_an_empty_table_strong_and_another_keeps_its_items_here(
     assert (GLOBAL_MEMBERS & stack.table().keys(), stack.items(name)) == (set(), [ITEM])
 
 
+def test_a_stream_that_comes_with_the_dissolving_gets_its_tags(stack, cluster):
+    stack.deploy(Orders=strong_table(THERE, witness=THIRD))
+    tags = [{"Key": "team", "Value": "shop"}]
+    streamed = strong_table(
+        MultiRegionConsistency=None,
+        StreamSpecification={"StreamViewType": "KEYS_ONLY"},
+        each={"ReplicaStreamSpecification": {"Tags": tags}},
+    )
+    assert stack.deploy(Orders=streamed) == "UPDATE_COMPLETE"
+    assert cluster.client().list_tags_of_resource(ResourceArn=stack.table()["LatestStreamArn"])["Tags"] == tags
+
+
 def test_a_rollback_dissolves_the_table_that_it_made_strong(stack, cluster, refuse):
     stack.deploy(Orders=ALONE)
     refuse("CreateTable")
