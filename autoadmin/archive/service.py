@@ -178,9 +178,11 @@ class ArchiveService:
 
     def _may_delete(self, manifest: TableManifest, cut: Cut) -> bool:
         """Backups and the snapshot that replaces damaged objects need the live table, unless it is locked."""
+        if not manifest.covers(cut.source.period):
+            return False
         if refusal_of(self._control.topology, cut.source.table):
-            return manifest.is_current and manifest.covers(cut.source.period)
-        is_mended = manifest.covers(cut.source.period) and manifest.snapshots[-1].first >= manifest.damaged_at
+            return manifest.is_current and manifest.snapshots[-1].first >= manifest.sealed_since
+        is_mended = manifest.snapshots[-1].first >= manifest.damaged_at
         return cut.exact and is_mended and not self._needs().get(cut.source.table, Needs()).creating
 
     def _table_archiver(self, table: int) -> TableArchiver | None:

@@ -6,6 +6,8 @@ import asyncio
 from functools import partial
 from unittest.mock import patch
 
+import pytest
+
 from tests.simulation.archive.stories import DAY_S, parted, problems, restored, run
 from tests.simulation.checkers.plain_data import plain_objects
 from tests.simulation.checkers.restores import recovery_request, table_request
@@ -242,14 +244,18 @@ def test_a_fork_reports_the_plain_backups_that_it_has_not_copied_yet():
     run(story)
 
 
-def test_a_deletion_waits_for_the_first_encrypted_snapshot(monkeypatch):
+@pytest.mark.parametrize("locked", [False, True])
+def test_a_deletion_waits_for_the_first_encrypted_snapshot(monkeypatch, locked):
     """Otherwise it would leave a plain system backup, which nobody can delete."""
 
     async def story(copy, _objects):
         await copy.note_moment()
         stall(monkeypatch, SnapshotCopy, "step")
         await encrypt(copy)
+        await copy.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        await set_locked(copy, locked=locked)
         await assert_not_deleted(copy)
+        await set_locked(copy, locked=False)
         monkeypatch.undo()
         await copy.call("DeleteTable", TableName=TABLE)
         assert await only_backup(copy) == copy.items
