@@ -61,7 +61,7 @@ def _run(action: Action, arguments: argparse.Namespace) -> int:
 def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]:
     """Refuse an outdated copy, whose next version would differ from the one that tables use, and note a change."""
     from trizone.cluster.encryption.key_file import read_keys
-    from trizone.local.data_directory import clusters_in, write_json
+    from trizone.local.data_directory import REGIONS_FILE, clusters_in, write_json
 
     def versions() -> list[str]:
         return [sha256(version).hexdigest()[:16] for key in read_keys(path) for version in key.versions]
@@ -69,7 +69,10 @@ def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]
     if arguments.file or not isinstance(target := locate(arguments), Path):
         yield
         return
-    records, before = [each.path / VERSIONS_FILE for each in clusters_in(target)], versions()
+    parent = target.absolute().parent
+    regions = clusters_in(parent if (parent / REGIONS_FILE).exists() else target)
+    sharing = [each for each in regions if (known := each.cluster()) and known.encryption_key_file == str(path)]
+    records, before = [each.path / VERSIONS_FILE for each in sharing], versions()
     for record in records:
         with suppress(OSError, ValueError, TypeError):  # only a guard
             if not set(json.loads(record.read_bytes())) <= set(before):

@@ -64,6 +64,18 @@ def test_key_commands_refuse_an_outdated_copy(tmp_path, capsys, action):
     assert path.read_bytes() == outdated
 
 
+def test_a_region_refuses_a_copy_that_is_outdated_for_another_region(tmp_path, capsys):
+    (root := tmp_path / "data").mkdir()
+    (root / REGIONS_FILE).write_text("{}")
+    for region in ("us-east-1", "us-west-2"):
+        found(root / region, encryption_key_file=(path := tmp_path / "keys"), encrypt=True)
+    outdated = path.read_bytes()
+    assert main(["key", "rotate", "--data", str(root / "us-east-1")]) == 0
+    path.write_bytes(outdated)
+    assert main(["key", "rotate", "--data", str(root / "us-west-2")]) == 2
+    assert "put its newest copy back" in capsys.readouterr().err
+
+
 def test_the_key_file_is_not_put_where_it_is_stolen_or_lost_with_the_data(tmp_path):
     with pytest.raises(CommandError, match="must not lie in the data directory"):
         found(tmp_path, encryption_key_file=tmp_path / "keys")
