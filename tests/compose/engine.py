@@ -35,14 +35,14 @@ def eventually(what: Callable[[], T], timeout: float = 60.0) -> T:
 
 
 class Project:
-    """One compose file, up."""
+    """Compose files, up."""
 
-    def __init__(self, file: str) -> None:
-        self._file = file
+    def __init__(self, *files: str) -> None:
+        self._files = [word for file in files for word in ("--file", file)]
 
     def __call__(self, *arguments: str) -> str:
         """What `docker compose …` prints."""
-        return docker("compose", "--file", self._file, *arguments)
+        return docker("compose", *self._files, *arguments)
 
     def remove_containers(self) -> None:
         """Stop and remove every container, and keep the volumes: `docker compose down` but for the network, which the

@@ -1,17 +1,20 @@
-"""deploy/compose.small.yaml and deploy/compose.regions.yaml, started and used."""
+"""The files beside deploy/compose.yaml, started and used."""
 
 from __future__ import annotations
 
 import os
+import subprocess
 import tomllib
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.compose.engine import Project, eventually
+from tests.compose.engine import Project, docker, eventually
 from tests.compose.ledger import TABLE, connect, create
+from trizone.__main__ import main
 
 pytestmark = [
     pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),
@@ -44,6 +47,27 @@ def test_the_small_cluster_serves(project: Project) -> None:
     create(client)
     client.put_item(TableName=TABLE, Item={"id": {"S": "a"}})
     assert client.get_item(TableName=TABLE, Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"] == {"id": {"S": "a"}}
+
+
+def test_the_encrypted_cluster_stores_no_plain_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert main(["key", "create", "--file", str(keys := tmp_path / "keys/encryption.keys")]) == 0
+    subprocess.run(["chown", "-R", "10001", keys.parent], check=True)
+    monkeypatch.setenv("TRIZONE_KEYS", str(keys.parent))
+    project = Project("deploy/compose.yaml", "deploy/compose.encrypted.yaml")
+    item = {"id": {"S": "a"}, "note": {"S": "marker-of-a-value"}}
+    project.end()
+    try:
+        project("up", "--build", "--detach", "--wait", "--wait-timeout", "180")
+        client = _client(project, "router", 8000)
+        create(client)
+        client.put_item(TableName=TABLE, Item=item)
+        assert client.get_item(TableName=TABLE, Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"] == item
+        found = "grep -rl marker-of-a-value /data; find /data -name identity.json"
+        for zone in "abc":
+            (file,) = docker("exec", project.container(f"storagenode-{zone}"), "sh", "-c", found).split()
+            assert file.endswith("identity.json")
+    finally:
+        project.end()
 
 
 @pytest.mark.parametrize("project", ["regions"], indirect=True)

@@ -33,8 +33,8 @@ def disks(tmp_path):
 
 
 @contextmanager
-def running(disks, data, port=0):
-    up = Up("--port", str(port), "--data", str(data), *SETTINGS, command=[*disks.enter, *trizone_command("up")])
+def running(disks, data, port=0, *more):
+    up = Up("--port", str(port), "--data", str(data), *SETTINGS, *more, command=[*disks.enter, *trizone_command("up")])
     try:
         client = boto3.client(
             "dynamodb",
@@ -82,12 +82,13 @@ def count(client, table):
     return sum(page["Count"] for page in pages)
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_all_disks_full(disks, tmp_path, kind):
+@pytest.mark.parametrize(("kind", "encrypted"), [*((kind, False) for kind in KINDS), ("ext4", True)])
+def test_all_disks_full(disks, tmp_path, kind, encrypted):
     disk, data = tmp_path / "disk", tmp_path / "disk/data"
     disks.mount(kind, disk, 600)
     port = free_port()
-    with running(disks, data, port) as client:
+    keys = ("--encrypt", "--encryption-key-file", str(tmp_path / "keys")) if encrypted else ()
+    with running(disks, data, port, *keys) as client:
         create(client, "small")
         create(client, "large")
         assert accepts(client, "small", 20)
