@@ -29,6 +29,7 @@ ROUND_S: Final = 1.0
 TABLES_PER_ROUND: Final = 16
 """How many existing tables get keys at a time. Each then rewrites its stores."""
 _WAITING: Final = "Encryption waits for these storage nodes to run with the setting of the key service"
+_UNREADABLE: Final = "Until it answers, tables cannot be read on the storage nodes that have started without it."
 
 _log = logging.getLogger(__name__)
 
@@ -54,11 +55,14 @@ class TableKeyControl:
         self._settings, self._clock, self._random = settings, clock, random
         self._failure = ""
         self._retry_at: dict[int, float] = {}
+        self._probe_failure, self._probe_at = "", 0.0
 
     @property
     def problem(self) -> str:
         """Why the key service cannot be used, or a table gets no keys; empty if all is well."""
-        return (self._ring.problem if self._ring else "") or self._failure
+        if self._ring is not None and self._ring.problem:
+            return f"The key service is unreachable: {self._ring.problem} {_UNREADABLE}"
+        return self._failure or self._probe_failure
 
     async def check_start(self) -> None:
         """Raises SettingsError if the settings name another key service or key file than the tables need."""
@@ -107,10 +111,25 @@ class TableKeyControl:
             changed.clear()
             if not self._control.serving or self._adoption.needed:
                 ring.retain(())
-                self._failure = ""
+                self._failure = self._probe_failure = ""
             elif self._control.topology.enabled(Feature.ENCRYPTION):
                 await self._commit(self._new_states(ring))
                 await self._commit(await self._new_keys())
+                await self._probe()
+
+    async def _probe(self) -> None:
+        """Without tables nothing else asks KMS, and a wrong setting would stay unnoticed."""
+        if self._control.topology.tables or not self._settings.kms_endpoint:
+            self._probe_failure = ""
+        elif (now := self._clock.boottime()) >= self._probe_at:
+            self._probe_at = now + self._settings.key_check_interval
+            try:
+                await self._master("")
+                self._probe_failure = ""
+            except KeyUnreachableError as error:
+                self._probe_failure = f"The key service is unreachable: {error} No table can be created."
+            except KeyRefusedError as error:
+                self._probe_failure = f"The key service refuses kms_default_key: {error}"
 
     async def _gives_keys(self) -> bool:
         """A cluster with plain tables stays plain until its nodes are ready. One without never gets a plain table."""

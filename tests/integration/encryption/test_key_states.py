@@ -1,5 +1,6 @@
 """Keys of a key file and the fault key-disabled, as clients see them."""
 
+import socket
 from unittest.mock import AsyncMock
 
 import pytest
@@ -132,7 +133,9 @@ def test_a_missing_key_is_refused_and_changes_nothing(cluster):
 def test_a_lost_key_file_is_no_disabled_key(cluster, key_file):
     create(client := cluster.client(config=Config(retries={"total_max_attempts": 1})), "orders")
     away = key_file.rename(key_file.with_name("away"))
-    assert "cannot be read" in eventually(lambda: status_of(cluster).encryption.problem)
+    problem = eventually(lambda: status_of(cluster).encryption.problem)
+    assert problem.startswith("The key service is unreachable: ")
+    assert ("cannot be read:" in problem, "tables cannot be read" in problem) == (True, True), problem
     client.put_item(TableName="orders", Item=ITEM)
     assert described(client, "orders")["TableStatus"] == "ACTIVE"
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*The key service is unreachable"):
@@ -141,6 +144,15 @@ def test_a_lost_key_file_is_no_disabled_key(cluster, key_file):
         create(client, "orders")
     away.rename(key_file)
     eventually(lambda: not status_of(cluster).encryption.problem)
+
+
+def test_an_unreachable_kms_is_reported_before_the_first_table():
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        with Cluster(settings={"kms_endpoint": url, **QUICK}) as cluster:
+            problem = eventually(lambda: status_of(cluster).encryption).problem
+    assert problem.startswith(f"The key service is unreachable: {url}")
 
 
 def test_a_wrong_key_file_gives_no_table_its_keys(cluster, key_file, tmp_path):
