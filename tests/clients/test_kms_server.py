@@ -55,6 +55,13 @@ def test_a_key_is_resolved_rotated_disabled_and_enabled(kms, cluster):
     assert "is pending deletion" in rejection(client.scan, TableName="orders")
 
 
+def test_a_missing_default_key_is_reported_before_the_first_table_until_it_exists(kms):
+    with Cluster(settings={"kms_endpoint": kms.meta.endpoint_url, "kms_default_key": "alias/late", **QUICK}) as cluster:
+        eventually(lambda: "refuses kms_default_key" in finished("status", "--endpoint", cluster.endpoint).stdout)
+        kms.create_alias(AliasName="alias/late", TargetKeyId=kms.create_key()["KeyMetadata"]["KeyId"])
+        eventually(lambda: finished("status", "--endpoint", cluster.endpoint).stdout.endswith("no tables yet\n"))
+
+
 def test_unusable_keys_are_refused(kms, cluster):
     create(client := cluster.client(), "orders")
     before, signing = keys_of(cluster, "orders"), kms.create_key(KeyUsage="SIGN_VERIFY", KeySpec="ECC_NIST_P256")
@@ -87,4 +94,4 @@ def test_a_released_table_with_a_made_up_key_stays_readable_when_the_endpoint_is
             client.restore_table_from_backup(TargetTableName=name, BackupArn=arn)
             await_items(client, name)
     ended = finished("up", *options, timeout=60)
-    assert (ended.returncode != 0, "need the setting kms_endpoint" in ended.stderr) == (True, True), ended.stderr
+    assert (ended.returncode != 0, "needs --set kms_endpoint" in ended.stderr) == (True, True), ended.stderr

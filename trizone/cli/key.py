@@ -101,14 +101,17 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
             except (OSError, TextError) as error:
                 raise CommandError(f"{path} cannot be read: {getattr(error, 'strerror', error)}.") from None
         files = {os.environ.get("TRIZONE_ENCRYPTION_KEY_FILE") or str(settings.get("encryption_key_file", ""))}
+        uses_kms = bool(os.environ.get("TRIZONE_KMS_ENDPOINT") or settings.get("kms_endpoint"))
     else:
         clusters = [cluster for each in clusters_in(target) if (cluster := each.cluster())]
         files = {cluster.encryption_key_file for cluster in clusters}
         default_keys = {cluster.encryption_key for cluster in clusters} - {""}
+        uses_kms = any(cluster.uses_kms for cluster in clusters)
     if not (files := files - {""}):
+        if uses_kms:
+            raise CommandError("This cluster's keys are at its kms_endpoint; manage them with that service's tools.")
         raise CommandError(
-            "This cluster has no encryption key file: start it with trizone up --encrypt, or name one with --file. "
-            "The keys of a kms_endpoint are managed with that service's own tools."
+            "This cluster has no encryption key file: start it with trizone up --encrypt, or name one with --file."
         )
     if len(files) > 1:
         raise CommandError("These regions have different key files; name one region's folder with --data.")

@@ -82,6 +82,9 @@ def _access(clusters: Sequence[Started], options: UpOptions) -> str:
 
 
 def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
+    if options.settings.get("kms_endpoint"):
+        text = "All tables are encrypted with the keys of kms_endpoint."
+        return text if options.ephemeral else f"{text} Every start needs the same kms_ settings."
     files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
     if not files or options.ephemeral:
         return files and "All tables are encrypted."

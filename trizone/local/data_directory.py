@@ -55,6 +55,8 @@ class ClusterFile:
     encryption_key_file: str = ""
     encryption_key: str = ""
     """The id of that file's default key, which tells the file from others."""
+    uses_kms: bool = False
+    """It was started with `kms_endpoint`, which every later start must repeat."""
 
 
 @dataclass

@@ -9,9 +9,12 @@ from tests.support.encrypted_tables import INACCESSIBLE, await_items, await_stat
 from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main
 from trizone.errors import CommandError
+from trizone.launcher.greeting import Started, greeting
 from trizone.launcher.launcher import found_or_founded
 from trizone.launcher.options import UpOptions
 from trizone.local.data_directory import REGIONS_FILE, DataDirectory
+
+KMS = {"kms_endpoint": "http://127.0.0.1:1"}  # never called
 
 
 @pytest.fixture(autouse=True)
@@ -34,7 +37,7 @@ def test_a_cluster_keeps_its_key_and_never_gets_another(tmp_path):
         ({}, "is missing"),
         ({"encrypt": True, "nodes_per_zone": 2}, "is missing"),
         ({"encryption_key_file": tmp_path / "new"}, "is missing"),
-        ({"encryption_key_file": other}, "is not the key file of the cluster"),
+        ({"encryption_key_file": other}, "is not the key file of the cluster.*a new data directory"),
     ]:
         with pytest.raises(CommandError, match=problem):
             found(data, **options)
@@ -99,6 +102,42 @@ def test_a_later_region_is_encrypted_too_and_gets_no_fresh_key(tmp_path):
     Path(first.encryption_key_file).unlink()
     with pytest.raises(CommandError, match="is missing"):
         found(data / "c", encrypt=True)
+
+
+def test_a_named_key_file_that_is_new_is_announced(tmp_path, capsys):
+    for is_new in (True, False):
+        found(tmp_path / "data", encryption_key_file=tmp_path / "typo.keys")
+        assert ("typo.keys did not exist" in capsys.readouterr().err) == is_new
+
+
+def test_a_cluster_with_kms_never_starts_without_it(tmp_path, capsys):
+    (root := tmp_path / "data").mkdir()
+    (root / REGIONS_FILE).write_text("{}")
+    first, before = found(data := root / "a", settings=KMS), files(tmp_path)
+    for options in ({}, {"encrypt": True}, {"encryption_key_file": tmp_path / "keys"}):
+        with pytest.raises(CommandError, match="needs --set kms_endpoint"):
+            found(data, **options)
+    with pytest.raises(CommandError, match="needs --set kms_endpoint"):
+        found(root / "later")
+    with pytest.raises(CommandError, match="Choose either"):
+        found(data, encrypt=True, settings=KMS)
+    assert (found(data, settings=KMS), files(tmp_path)) == (first, before)
+    assert main(["key", "list", "--data", str(data)]) == 2
+    advice = capsys.readouterr().err
+    assert ("kms_endpoint" in advice, "--encrypt" in advice) == (True, False)
+
+
+def test_a_kms_endpoint_that_cannot_apply_is_not_remembered(tmp_path):
+    plain, with_file = found(tmp_path / "plain"), found(tmp_path / "file", encrypt=True)
+    with pytest.raises(CommandError, match="kms_endpoint"):
+        found(tmp_path / "plain", settings={"kms_endpoint": "no url"})
+    found(tmp_path / "file", settings=KMS)
+    assert (found(tmp_path / "plain"), found(tmp_path / "file")) == (plain, with_file)
+
+
+def test_the_greeting_tells_of_kms(tmp_path):
+    started = Started("us-east-1", "http://127.0.0.1:1", tmp_path, 3, False, None)
+    assert "encrypted with the keys of kms_endpoint" in greeting(started, UpOptions(tmp_path, settings=KMS))
 
 
 @pytest.mark.slow
