@@ -50,7 +50,8 @@ def test_the_small_cluster_serves(project: Project) -> None:
 
 
 def test_the_encrypted_cluster_stores_no_plain_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert main(["key", "create", "--file", str(keys := tmp_path / "keys/encryption.keys")]) == 0
+    keys = tmp_path / "keys/encryption.keys"
+    assert main(["key", "create", "--file", str(keys)]) == 0
     subprocess.run(["chown", "-R", "10001", keys.parent], check=True)
     monkeypatch.setenv("TRIZONE_KEYS", str(keys.parent))
     project = Project("deploy/compose.yaml", "deploy/compose.encrypted.yaml")
