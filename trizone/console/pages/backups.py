@@ -7,7 +7,7 @@ from trizone.console.model.table_view import backup_row
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.table_header import REFRESH_S, TableHeader
+from trizone.console.pages.table.header import REFRESH_S, TableHeader
 from trizone.console.pages.widgets import Redrawn, box, card, draw_facts, text
 
 

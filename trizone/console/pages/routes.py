@@ -10,16 +10,16 @@ from typing import Final
 from nicegui import ui
 
 from trizone.console.pages.backups import backups_page, backups_tab
-from trizone.console.pages.capacity import capacity_tab
 from trizone.console.pages.cluster import cluster_page
 from trizone.console.pages.frame import PageFrame
-from trizone.console.pages.items import items_tab
-from trizone.console.pages.overview import overview_tab
 from trizone.console.pages.sign_in import sign_in_page
-from trizone.console.pages.stream import stream_tab
-from trizone.console.pages.table_header import TABS, TableHeader
+from trizone.console.pages.table.capacity import capacity_tab
+from trizone.console.pages.table.header import TABS, TableHeader
+from trizone.console.pages.table.items import items_tab
+from trizone.console.pages.table.overview import overview_tab
+from trizone.console.pages.table.stream import stream_tab
+from trizone.console.pages.table.triggers import triggers_tab
 from trizone.console.pages.tables import tables_page
-from trizone.console.pages.triggers import triggers_tab
 from trizone.console.sign_ins import SignIns
 
 _TABS: Final = dict(

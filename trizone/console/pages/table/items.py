@@ -12,10 +12,10 @@ from trizone.console.model.paging import PAGE_ITEMS, PageStart, ResultPage, read
 from trizone.console.model.values import item_rows, item_text
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.item_editor import ItemEditor
-from trizone.console.pages.search_form import SearchForm
-from trizone.console.pages.table_header import TableHeader
-from trizone.console.pages.transfer_dialogs import ExportDialog, ImportDialog
+from trizone.console.pages.table.header import TableHeader
+from trizone.console.pages.table.item_editor import ItemEditor
+from trizone.console.pages.table.search_form import SearchForm
+from trizone.console.pages.table.transfer_dialogs import ExportDialog, ImportDialog
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, show_document, text
 from trizone.dynamo.values import Item
 from trizone.local.terminal import counted

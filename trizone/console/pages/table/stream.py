@@ -11,7 +11,7 @@ from trizone.console.model.stream_tail import StreamTail, record_row
 from trizone.console.model.table_view import TableDetails
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.table_header import TableHeader
+from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.widgets import ActionButton, box, show_document, text
 
 POLL_S: Final = 0.5

@@ -8,7 +8,7 @@ from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.console.model.table_view import capacity_chart, capacity_totals, hot_key_rows
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.table_header import REFRESH_S, TableHeader
+from trizone.console.pages.table.header import REFRESH_S, TableHeader
 from trizone.console.pages.widgets import Redrawn, box, card, choice_field, draw_tiles
 
 

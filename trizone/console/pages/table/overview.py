@@ -9,7 +9,7 @@ from trizone.console.model.actions import ApiAction
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.table_header import TableHeader
+from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, draw_facts
 
 

@@ -12,7 +12,7 @@ from trizone.console.model import trigger_view
 from trizone.console.model.trigger_view import TableTriggers
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.grid import CellGrid
-from trizone.console.pages.table_header import TableHeader
+from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.widgets import (
     ActionButton,
     ProblemLine,
