@@ -17,6 +17,7 @@ if sys.platform == "win32":  # before the imports that would fail there
 
 from trizone.cli.cluster import add_commands
 from trizone.cli.cluster_backups.commands import add_archive_commands
+from trizone.cli.design.commands import add_design_commands
 from trizone.cli.fault import add_fault_commands
 from trizone.cli.key import add_key_commands
 from trizone.cli.node import add_node_commands
@@ -55,6 +56,7 @@ def parser() -> argparse.ArgumentParser:
     add_status_commands(commands)
     add_table_commands(commands)
     add_stack_commands(commands)
+    add_design_commands(commands)
     add_throttling_command(commands)
     add_partition_commands(commands)
     add_request_commands(commands)

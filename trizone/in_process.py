@@ -22,7 +22,7 @@ import uvloop
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.cluster.configuration import problem_text
+from trizone.cluster.configuration import implied_by, problem_text
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -77,6 +77,7 @@ ADMIN_SETTINGS = (
     "stream_retention",
     "deleted_tables_kept",
     "partition_bytes",
+    "partitions_per_table",
     "partitions_per_table_max",
     "splits_at_once",
     "split_interval",
@@ -412,4 +413,4 @@ def _checked(settings: Mapping[str, Any], names: tuple[str, ...], kind: type) ->
             checked[name] = msgspec.convert(settings[name], get_type_hints(kind, include_extras=True)[name])
         except msgspec.ValidationError as error:
             raise ValueError(f"the setting {name} cannot be {settings[name]!r}: {problem_text(str(error))}") from None
-    return checked
+    return checked | implied_by(checked)

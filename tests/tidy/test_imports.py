@@ -40,7 +40,7 @@ LAYERS = {
     "triggers stacks apis admin faults",
     "storagenode": "log storage state capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client handlers launcher scenario cli console",
+    "trizone": "local container client handlers launcher scenario design cli console",
 }
 
 # Libraries that may be named in these files only.
@@ -96,6 +96,7 @@ PURE = {
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
     "trizone/console/model": "",
+    "trizone/design": "cluster_runs load",
     "trizone/dynamo": "",
     "trizone/replication": "",
     "trizone/templates": "cdk functions loading reading serverless variables",

@@ -73,13 +73,17 @@ def _table(content: bytes, source: str) -> dict[str, Any]:
         raise SettingsError(f"{source} is not a TOML file: {str(error).rstrip('.')}.") from error
 
 
+def implied_by(explicit: dict[str, Any]) -> dict[str, Any]:
+    """The settings that follow from those that a user has set."""
+    derived = {"partitions_per_provisioned_table", "partitions_per_throttled_table"} - explicit.keys()
+    return dict.fromkeys(derived, explicit["partitions_per_table"]) if "partitions_per_table" in explicit else {}
+
+
 def _settings(kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
     """Merge the layers; later ones win."""
     raw = {name: value for _, layer in layers for name, value in layer.items()}
     explicit = {name for source, layer in layers if source for name in layer}
-    for derived in ("partitions_per_provisioned_table", "partitions_per_throttled_table"):
-        if "partitions_per_table" in explicit and derived not in explicit:
-            raw[derived] = raw["partitions_per_table"]
+    raw |= implied_by({name: raw[name] for name in explicit})
     try:
         settings = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:

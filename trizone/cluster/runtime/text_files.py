@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 import difflib
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 
@@ -26,15 +26,15 @@ def decode_text(content: bytes) -> str:
         raise TextError(f"line {line} is not {encoding}") from None
 
 
-def parse_toml(content: bytes) -> dict[str, Any]:
+def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dict[str, Any]:
     """The top-level table of a TOML file. Raises TextError, which quotes no value: the file may hold secrets."""
     text = decode_text(content)
     try:
-        return tomllib.loads(text)
+        return tomllib.loads(text, parse_float=parse_float)
     except tomllib.TOMLDecodeError as error:
         last_line = text.rstrip("\n").count("\n") + 1
         raise TextError(str(error).replace("at end of document", f"at the end of line {last_line}")) from None
-    except (ValueError, RecursionError):
+    except (ValueError, ArithmeticError, RecursionError):
         raise TextError("a number is too long, or a value is nested too deeply") from None
 
 

@@ -1,0 +1,41 @@
+"""`trizone design check`."""
+
+from __future__ import annotations
+
+import signal
+from contextlib import closing
+from pathlib import Path
+
+from trizone.cli.design.printing import print_report
+from trizone.client.router_client import client_error
+from trizone.design.cluster_runs import checked_usage, client_of, create_tables
+from trizone.design.file.reading import FILE_BYTES_MAX, located, prediction_of
+from trizone.design.load import run_load
+from trizone.design.model import DesignError
+from trizone.design.report import report_of
+from trizone.dynamo.errors import ApiError
+from trizone.errors import CommandError
+from trizone.in_process import Cluster
+from trizone.local.terminal import printable
+
+
+def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
+    """Print the report, and return the exit code. Raises CommandError and ClientError."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster's folder is removed
+    try:
+        with path.open("rb") as file:
+            prediction = prediction_of(content := file.read(FILE_BYTES_MAX + 1))
+        design = prediction.sample.design
+        with Cluster() as cluster, closing(client_of(cluster.endpoint)) as client:
+            create_tables(client, prediction.sample)
+            report = report_of(checked_usage(client, prediction), design.prices, design.utilization)
+        if load_s:
+            with located(content):
+                report = run_load(prediction, report, load_s)
+    except OSError as error:
+        raise CommandError(printable(f"{error.filename or path} cannot be read: {error.strerror}.")) from None
+    except DesignError as error:
+        raise CommandError(printable(f"{path}: {error}")) from None
+    except ApiError as error:
+        raise client_error(error) from None
+    return print_report(report, strict=strict, as_json=as_json)

@@ -1,0 +1,120 @@
+"""Prints the report of `trizone design check` and `trizone design advise`."""
+
+from __future__ import annotations
+
+import json
+import textwrap
+
+import msgspec
+
+from trizone.design.findings import size_text, subject_of
+from trizone.design.report import DesignReport, LoadResult
+from trizone.design.usage import PatternUse, Units, figure
+from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable
+
+WIDTH = 120
+
+
+def print_report(report: DesignReport, *, strict: bool, as_json: bool) -> int:
+    """Returns the exit code."""
+    if as_json:
+        print(json.dumps(msgspec.to_builtins(report), indent=2))
+    else:
+        _print_patterns(report.patterns)
+        _print_loads(report)
+        _print_costs(report)
+        if report.load_test:
+            _print_load_test(report.load_test)
+        for use in report.failed:
+            _print_problem("FAILED", use.name, use.failure, use.remedy)
+        for finding in report.findings:
+            _print_problem("Warning", finding.subject, finding.text, finding.remedy)
+        totals = counted(len(report.patterns), "pattern"), len(report.failed), counted(len(report.findings), "warning")
+        print("\n{}, {} failed, {}.".format(*totals))
+    return int(bool(report.failed or (strict and report.findings)))
+
+
+def _print_patterns(patterns: list[PatternUse]) -> None:
+    columns = ("pattern", "operation", "on", "per second", "items read", "returned", "units", "result", "condition")
+    print_table(columns, map(_pattern_row, patterns))
+    if any(each.is_scaled for each in patterns):
+        print("~ marks figures that are scaled up from a sample.")
+
+
+def _pattern_row(use: PatternUse) -> list[object]:
+    mark, reads = "~" if use.is_scaled else "", bool(use.read_units)
+    units = [text for text in (_units(use.read_units, "read"), _units(use.write_units, "write")) if text]
+    return [
+        use.name,
+        use.operation + (f" x {figure(use.requests)}" if use.requests > 1 else ""),
+        subject_of(use.table, use.index),
+        figure(use.per_second),
+        *(mark + figure(count) if reads else "" for count in (use.items_read, use.items_returned)),
+        mark + ", ".join(units),
+        Styled("FAILED", RED) if use.failure else Styled("ok", GREEN),
+        use.condition,
+    ]
+
+
+def _units(units: Units, kind: str) -> str:
+    return f"{figure(sum(units.values()))} {kind}" if units else ""
+
+
+def _print_loads(report: DesignReport) -> None:
+    rows = [
+        [
+            subject_of(load.table, load.index),
+            load.direction.lower(),
+            figure(sum(load.partitions)),
+            f"{figure(max(load.partitions))} of {figure(load.limit)}",
+            Styled("HOT", RED) if load.is_hot else Styled("ok", GREEN),
+            f"{load.keys[0].key} ({figure(load.keys[0].units)})" if load.keys else "",
+        ]
+        for load in report.loads
+    ]
+    if rows:
+        print()
+        print_table(("load on", "kind", "units a second", "busiest of 8 partitions", "result", "busiest key"), rows)
+
+
+def _print_costs(report: DesignReport) -> None:
+    print()
+    print_table(
+        ("monthly cost of", "size", "on demand", "provisioned", "storage", "share of cost", "share of reads"),
+        (
+            [
+                subject_of(each.table, each.index),
+                size_text(each.size),
+                *map(_dollars, (each.bill.on_demand, each.bill.provisioned, each.bill.storage)),
+                *(f"{share:.0%}" for share in (each.cost_share, each.query_share)),
+            ]
+            for each in report.costs
+        ),
+    )
+    bill = report.bill
+    print(
+        f"With storage: {_dollars(bill.on_demand + bill.storage)} on demand at {report.utilization:.0%} of these rates,"
+        f" or {_dollars(bill.provisioned + bill.storage)} provisioned (prices of {printable(report.prices.date)})."
+    )
+    if report.break_even is not None and report.break_even <= 1:
+        print(f"Provisioned capacity is cheaper if the average load is above {report.break_even:.1%} of these rates.")
+
+
+def _print_load_test(result: LoadResult) -> None:
+    scaled = f", with rates and limits divided by {figure(result.divisor)}" if result.divisor > 1 else ""
+    print(f"\nLoad for {result.seconds} s on {result.partitions} partitions{scaled}:")
+    print_table(
+        ("pattern", "runs", "throttled", "by"),
+        ([each.name, figure(each.runs), figure(each.throttled), ", ".join(each.causes)] for each in result.patterns),
+    )
+
+
+def _print_problem(label: str, subject: str, text: str, remedy: str) -> None:
+    print()
+    for line, indent in ((f"{label}: {subject}: {text}", ""), (remedy and f"Remedy: {remedy}", "  ")):
+        if line:
+            print(textwrap.fill(printable(line), WIDTH, initial_indent=indent, subsequent_indent="  "))
+
+
+def _dollars(amount: float) -> str:
+    return f"${amount:,.2f}"

@@ -1,0 +1,1 @@
+"""The design file: TOML, described in docs/using/design-file.md."""

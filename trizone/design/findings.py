@@ -1,0 +1,117 @@
+"""The warnings that follow from how tables are used, each with a remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import ceil
+from typing import Final
+
+from trizone.design.costs import provisioned_units
+from trizone.design.usage import PARTITIONS, DesignFinding, PartitionLoad, PatternUse, TableUse, figure
+from trizone.dynamo.table import Index
+from trizone.dynamo.throttling import Direction
+
+WASTED_SHARE_MAX: Final = 0.5
+"""Of the items that a Query reads."""
+WASTED_UNITS_MIN: Final = 0.5
+INDEX_COST_MIN: Final = 0.1
+"""An index with a smaller share of its table's cost is not worth a warning."""
+INDEX_COST_FACTOR: Final = 2
+_BACK_PRESSURE: Final = " An exhausted index throttles the table's writes."
+
+
+def subject_of(table: str, index: str) -> str:
+    """Such as `orders/by_store`."""
+    return f"{table}/{index}" if index else table
+
+
+def rate_of(patterns: Sequence[PatternUse], use: TableUse, index: str, direction: Direction) -> float:
+    """The units a second of a table, without its indexes, or of one index."""
+    own = (each for each in patterns if each.table == use.table.name)
+    return sum(
+        each.per_second * (each.read_units if direction == "Read" else each.write_units).get(index, 0) for each in own
+    )
+
+
+def hot_partition(load: PartitionLoad) -> DesignFinding:
+    """For a load that `is_hot`."""
+    kind, limit = load.direction.lower(), figure(load.limit)
+    if load.keys and (key := load.keys[0]).units > load.limit:
+        text = f"{key.key} takes {figure(key.units)} {kind} units a second, and a partition allows {limit}."
+        remedy = (
+            f"Choose a partition key with more values, or add a suffix with at least {ceil(2 * key.units / load.limit)}"
+            f" shards{', or cache the items' if kind == 'read' else ''}. A split along the sort key takes minutes, and"
+            " is no help with rising sort keys or a local index."
+        )
+    else:
+        busiest = figure(max(load.partitions))
+        text = f"One of {PARTITIONS} partitions takes {busiest} {kind} units a second, and allows {limit}."
+        remedy = "Busy keys share it until it splits. Use more keys or shards, or raise the warm throughput."
+    back_pressure = _BACK_PRESSURE if load.index and kind == "write" else ""
+    return DesignFinding(
+        "hot", subject_of(load.table, load.index), f"A partition is hot. {text}{back_pressure}", remedy
+    )
+
+
+def wasteful_read(use: PatternUse) -> Iterator[DesignFinding]:
+    """A Scan that has a remedy, or a Query that throws away most of what it pays for."""
+    counts = f"reads {figure(use.items_read)} items to return {figure(use.items_returned)}"
+    wasted = 1 - use.items_returned / use.items_read if use.items_read else 0.0
+    if use.operation == "Scan" and use.remedy:
+        yield DesignFinding("scan", use.name, f"A Scan {counts}, and grows with the table.", use.remedy)
+    elif wasted > WASTED_SHARE_MAX and wasted * sum(use.read_units.values()) >= WASTED_UNITS_MIN:
+        text = f"It {counts}; a filter saves no units."
+        yield DesignFinding(
+            "filter", use.name, text, "Put the filter's attribute into a sort key, or use a sparse index."
+        )
+
+
+def costly_index(
+    table: str, index: Index, cost_share: float, query_share: float, added: float
+) -> Iterator[DesignFinding]:
+    """`added` is its cost as a share of the table's own. The other shares are of the table with all its indexes."""
+    text = f"It adds {added:.0%} to the table's cost and serves {query_share:.0%} of its reads."
+    if not query_share:
+        yield DesignFinding("index", subject_of(table, index.name), text, "Remove it, unless a rare reader needs it.")
+    elif cost_share >= INDEX_COST_MIN and cost_share > INDEX_COST_FACTOR * query_share:
+        narrower = "Project fewer attributes, or make" if index.projection != "KEYS_ONLY" else "Make"
+        yield DesignFinding("index", subject_of(table, index.name), text, f"{narrower} it sparse.")
+
+
+def short_capacity(patterns: Sequence[PatternUse], use: TableUse) -> Iterator[DesignFinding]:
+    """Provisioned units that the patterns exceed."""
+    table = use.table
+    for index in (None, *table.global_indexes) if table.billing == "PROVISIONED" else ():
+        targets = [index.name] if index else ["", *(each.name for each in table.local_indexes)]
+        throughput = (index or table).throughput
+        limits: dict[Direction, int] = {"Read": throughput.read, "Write": throughput.write}
+        for direction, limit in limits.items():
+            if (needed := provisioned_units(sum(rate_of(patterns, use, each, direction) for each in targets))) > limit:
+                text = f"It needs {needed:,} {direction.lower()} units and has {limit:,}."
+                text += _BACK_PRESSURE if index and direction == "Write" else ""
+                remedy = "Provision more, or use auto scaling or on-demand capacity."
+                yield DesignFinding("capacity", subject_of(table.name, targets[0]), text, remedy)
+
+
+def growing_list(pattern: str, attribute: str) -> DesignFinding:
+    """A list that a pattern appends to."""
+    text = f"The list {attribute} grows without bound. Each write pays for the whole item, and fails at 400 KB."
+    return DesignFinding("growth", pattern, text, "Store each element as an item, such as CUSTOMER#123 / FAVORITE#456.")
+
+
+def growing_collection(subject: str, key: str, daily_bytes: float, readers: Sequence[str], limit: int) -> DesignFinding:
+    """An item collection that loses no items. `readers` read all of it; `limit` is in bytes, or 0."""
+    text = f"Item collections grow without bound: {key} gains {size_text(daily_bytes)} a day."
+    if limit:
+        text += (
+            f" With a local index its writes fail at {size_text(limit)}, in {figure(limit / max(1, daily_bytes))} days."
+        )
+    text += "".join(f' "{each}" reads a whole collection.' for each in readers)
+    remedy = "Expire old items with a time to live, or add a period such as the month to the partition key."
+    return DesignFinding("growth", subject, text, remedy + (" Read with a limit or a range." if readers else ""))
+
+
+def size_text(size: float) -> str:
+    """Such as 1.5 MB, in DynamoDB's units of 1,024."""
+    power = min(4, max(0, (int(size).bit_length() - 1) // 10))
+    return f"{figure(size / 1024**power)} {('bytes', 'KB', 'MB', 'GB', 'TB')[power]}"

@@ -1,0 +1,164 @@
+"""The items that stand for a design's tables. A design always gives the same ones."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import lru_cache
+from hashlib import blake2b
+from typing import Final
+
+import msgspec
+
+from trizone.design.distributions import ComputedShard, Draw, ValueTemplate
+from trizone.design.model import Design, DesignError, Entity, all_hold
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.indexes import IndexEntry, IndexProjection, check_put_size
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
+from trizone.dynamo.keys import HASH_SIZE, row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.table import Index, Table
+from trizone.dynamo.values import Item, dump
+
+ENTITY_ITEMS_MAX: Final = 1_500
+ITEMS_MAX: Final = 15_000
+BYTES_MAX: Final = 16 << 20
+"""Of all generated items of a design."""
+TABLE: Final = ""
+"""Stands for the table itself among the names of its indexes."""
+
+
+class SampleItem(msgspec.Struct, frozen=True, eq=False):
+    """An item with what it was made of."""
+
+    entity: Entity
+    drawn: Item
+    """The values that depend on no others."""
+    shares: dict[str, float]
+    """For each generated one, the share of the entity's items that have the same value."""
+    values: Item
+    """All attributes, also those that are not stored."""
+    item: Item
+    entries: dict[str, IndexEntry]
+    """In the `TABLE`, and in each index that holds it."""
+
+    @property
+    def key(self) -> bytes:
+        """Its row key."""
+        return self.entries[TABLE].key
+
+
+def indexes_of(table: Table) -> dict[str, Index]:
+    """Local and global ones, by name."""
+    return {index.name: index for index in table.local_indexes + table.global_indexes}
+
+
+class Sample:
+    """The constructor and the methods that make items raise DesignError for an item that its table would refuse."""
+
+    def __init__(self, design: Design) -> None:
+        self.design = design
+        self._projections = {
+            name: [IndexProjection(table, index) for index in indexes_of(table).values()]
+            for name, table in design.tables.items()
+        }
+        self._sizes = {name: self._size_of(entity) for name, entity in design.entities.items()}
+        self.items = {name: list(self._stored_items(entity)) for name, entity in design.entities.items()}
+        """By entity, with those that a later item of the same key overwrites."""
+        self.stored: dict[str, dict[bytes, SampleItem]] = {name: {} for name in design.tables}
+        """By table and row key."""
+        for name, items in self.items.items():
+            self.stored[design.entities[name].table] |= {each.key: each for each in items}
+        self._collections: dict[tuple[str, str], dict[bytes, list[SampleItem]]] = {}
+
+    def collections(self, table: str, index: str) -> dict[bytes, list[SampleItem]]:
+        """The stored items by the hash of their partition key in the index, all in the index's order."""
+        if (table, index) not in self._collections:
+            found = self._collections[table, index] = defaultdict(list)
+            held = (each for each in self.stored[table].values() if index in each.entries)
+            for each in sorted(held, key=lambda each: each.entries[index].key):
+                found[each.entries[index].key[:HASH_SIZE]].append(each)
+        return self._collections[table, index]
+
+    def new_items(self, entity: Entity, first: int = 1, written_s: float = 0.0) -> Iterator[SampleItem]:
+        """A batch that is written at one time, numbered from `first`. Given items serve only if nothing else does."""
+        if not self.is_generated(entity):
+            return iter(self.items[entity.name])
+        size = self._sizes[entity.name]
+        return (self._drawn(entity, place, size, first, written_s) for place in range(size))
+
+    def changed(self, before: SampleItem, changes: Item) -> SampleItem:
+        """The item with other values, and with the attributes that follow from them."""
+        return self._completed(before.entity, before.drawn | changes, before.shares)
+
+    def is_generated(self, entity: Entity) -> bool:
+        """Whether the entity says how to make more items than the given ones."""
+        keys = self.design.tables[entity.table].keys.attributes
+        return {*keys, *entity.roots(*keys)} <= entity.attributes.keys()
+
+    def weight(self, entity: Entity) -> float:
+        """The items in production for each one in the sample."""
+        return entity.count / max(1, len(self.items[entity.name]))
+
+    def _size_of(self, entity: Entity) -> int:
+        if not self.is_generated(entity):
+            return len(entity.items)
+        size = sum(entry.size for entry in self._drawn(entity, 0, 1, 1, None).entries.values())
+        return max(8, min(ENTITY_ITEMS_MAX, min(ITEMS_MAX, BYTES_MAX // size) // len(self.design.entities)))
+
+    def _stored_items(self, entity: Entity) -> Iterator[SampleItem]:
+        size = max(len(entity.items), min(entity.count, self._sizes[entity.name]))
+        return (self._drawn(entity, place, size, 1, None) for place in range(size))
+
+    def _drawn(self, entity: Entity, place: int, size: int, first: int, written_s: float | None) -> SampleItem:
+        drawn, shares = {}, {}
+        for name, attribute in entity.attributes.items():
+            if not isinstance(distribution := attribute.distribution, ValueTemplate | ComputedShard):
+                quantile = _quantiles(f"{entity.name}/{name}/{first}", size)[place]
+                drawn[name], shares[name] = distribution.draw(
+                    Draw(first + place, quantile, size, entity.count, written_s)
+                )
+        if written_s is None and place < len(entity.items):
+            return self._completed(entity, drawn | entity.items[place], shares, place + 1)
+        return self._completed(entity, drawn, shares)
+
+    def _completed(self, entity: Entity, drawn: Item, shares: dict[str, float], number: int = 0) -> SampleItem:
+        table = self.design.tables[entity.table]
+        try:
+            values = _values(entity, drawn)
+            hidden = {name for name, attribute in entity.attributes.items() if not attribute.stored}
+            item = {name: value for name, value in values.items() if name not in hidden}
+            validate_item_key(table, item)
+            validate_index_keys(table, item)
+            check_put_size(table, item, size := item_size(item))
+        except ApiError as error:
+            which, path = (f"Item {number}", ("items",)) if number else ("An item", ())
+            sentence = f"{which} of {entity.name} does not fit the table {table.name}: {error.message.rstrip('.')}."
+            raise DesignError(sentence, ("entities", entity.name, *path)) from None
+        key, body = row_key(table.keys, table.attribute_types, item), dump(item)
+        entries = {TABLE: IndexEntry(key, body, size)}
+        for projection in self._projections[table.name]:
+            if (entry := projection.entry(key, item, body, size)) is not None:
+                entries[projection.index.name] = entry
+        return SampleItem(entity, drawn, shares, values, item, entries)
+
+
+def _values(entity: Entity, drawn: Item) -> Item:
+    values = {name: value for name, value in drawn.items() if name not in entity.attributes}
+    for name, attribute in entity.attributes.items():
+        if not all_hold(attribute.when, values):
+            continue
+        if name in drawn:
+            values[name] = drawn[name]
+        elif isinstance(derived := attribute.distribution, ValueTemplate | ComputedShard):
+            if all(each in values for each in derived.inputs):
+                values[name] = derived.of(values)
+            if len(values.get(name, {}).get("S", "")) > ITEM_SIZE_MAX:
+                raise item_too_large()
+    return values
+
+
+@lru_cache(maxsize=256)
+def _quantiles(seed: str, size: int) -> list[float]:
+    """Evenly spaced, in an order that is independent of any other seed's."""
+    places = sorted(range(size), key=lambda place: blake2b(f"{place}/{seed}".encode(), digest_size=8).digest())
+    return [(place + 0.5) / size for place in places]
