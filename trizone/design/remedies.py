@@ -73,13 +73,15 @@ def judged(
     """`use` with its failure and remedy, if it has any."""
     plan, pattern = reads[0][0], reads[0][0].pattern
     is_sparse_list = plan.index is not None and not pattern.given and use.items_read == use.items_returned
-    if plan.operation == "Scan" and not is_sparse_list:
+    is_blind = bool(pattern.given) and plan.fixed.isdisjoint(pattern.given) and use.items_read > use.items_returned
+    if is_blind or (plan.operation == "Scan" and not is_sparse_list):
         for other in alternatives:
             if other.operation == "Query" and (problem := refusal(other, among)) == _strong_read_of(other):
                 return use.failed(*problem)
         use = use.having(remedy=_index_for(sample, plan))
         if plan.wanted and not pattern.scan:
-            return use.having(failure="No key serves it, so it needs a Scan.")
+            how = "needs a Scan" if plan.operation == "Scan" else "reads the items of all callers"
+            return use.having(failure=f"No key serves it, so it {how}.")
     for each in reads:
         if problem := wrong_result(*each, among):
             return use.failed(*problem)

@@ -1,0 +1,1 @@
+"""`trizone design` on real clusters."""

@@ -1,0 +1,1 @@
+"""The design lab, without a cluster."""
