@@ -95,6 +95,7 @@ PURE = {
     "trizone/cluster/archive": "folder keys",
     "trizone/cluster/catalog": "",
     "trizone/cluster/requests": "executor fan_out lane pushed_catalog",
+    "trizone/console/lab": "charts cost counter_view export keys live page",
     "trizone/console/model": "",
     "trizone/design": "cluster_runs load",
     "trizone/dynamo": "",

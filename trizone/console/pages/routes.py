@@ -50,6 +50,12 @@ def add_pages(sign_ins: SignIns) -> None:
     async def backups() -> None:
         await _draw(sign_ins, "Backups", backups_page)
 
+    @page("/lab")
+    async def lab() -> None:
+        from trizone.console.lab.pages.page import lab_page  # with all of the design code
+
+        await _draw(sign_ins, "Lab", lab_page)
+
 
 async def _draw(sign_ins: SignIns, section: str, draw: Callable[[PageFrame], Awaitable[None]]) -> None:
     def sign_out() -> None:

@@ -1,0 +1,59 @@
+"""What all parts of the lab make of a design document: its report, its load, and the request for its table."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from trizone.console.model.actions import ApiAction, Json, TableDefinition
+from trizone.design.file.reading import design_of
+from trizone.design.findings import hot_partition
+from trizone.design.prediction import Prediction
+from trizone.design.report import DesignReport, report_of
+from trizone.design.sample import Sample
+from trizone.design.table_request import table_request
+from trizone.design.usage import PartitionLoad, figure
+
+CACHED: Final = 128
+"""Outcomes of each kind. They hold no sample, so each has a few kilobytes."""
+Tone: TypeAlias = Literal["good", "warn", "bad"]
+
+
+class LoadView(NamedTuple):
+    """The writes of a table or global index, with a verdict of a word or two and its explanation."""
+
+    load: PartitionLoad
+    tone: Tone
+    verdict: str
+    text: str
+    remedy: str = ""
+
+
+def checked(document: Json) -> tuple[Prediction, DesignReport]:
+    """What `trizone design check` predicts. Blocks; raises DesignError."""
+    design = design_of(document)
+    prediction = Prediction(Sample(design))
+    return prediction, report_of(prediction.usage, design.prices, design.utilization)
+
+
+def write_loads(report: DesignReport) -> list[LoadView]:
+    """The table's first."""
+    loads = (each for each in report.loads if each.direction == "Write")
+    return [_load_view(each) for each in sorted(loads, key=lambda each: bool(each.index))]
+
+
+def _load_view(load: PartitionLoad) -> LoadView:
+    if load.is_hot:
+        finding = hot_partition(load)
+        return LoadView(load, "bad", "hot", finding.text, finding.remedy)
+    text = f"The busiest partition takes {figure(max(load.partitions))} of its {figure(load.limit)} write units."
+    if max(load.partitions) > load.limit:
+        remedy = "No single key is too busy, so more partitions can carry it. Raise the warm throughput beforehand."
+        return LoadView(load, "warn", "needs more partitions", text, remedy)
+    return LoadView(load, "good", "fine", text)
+
+
+def create_action(document: Json) -> ApiAction:
+    """For a document with one table. Raises DesignError."""
+    (table,) = design_of(document).tables.values()
+    request = table_request(table)
+    return ApiAction("CreateTable", request, TableDefinition(request))

@@ -1,0 +1,1 @@
+"""Draws the design lab. It is imported when the page is first opened."""

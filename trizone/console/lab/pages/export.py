@@ -1,0 +1,87 @@
+"""Takes a design out of the lab: as a table in the cluster, or as a file."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+
+from nicegui import ui
+
+from trizone.client.router_client import RouterClient
+from trizone.console.lab.outcomes import create_action
+from trizone.console.model.actions import Json
+from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.widgets import ActionButton, ProblemLine, box, card, sheet, text, text_field
+from trizone.console.session import ConsoleSession
+from trizone.design.cluster_runs import store_sample
+from trizone.design.file.reading import design_of
+from trizone.design.file.writing import toml_text
+from trizone.design.sample import Sample
+from trizone.dynamo.errors import ApiError
+
+
+class DesignExport:
+    """A card with both buttons. `document` takes a table's name, and may raise ValueError."""
+
+    def __init__(self, session: ConsoleSession, name: str, document: Callable[[str], Json]) -> None:
+        self._session, self._name, self._document = session, name, document
+        with card("Try it for real"):
+            with box("line"):
+                ActionButton("Create table", self._ask, "primary")
+                ActionButton("Download design file", self._download)
+            self._problem = ProblemLine()
+            self._created = box("lab-created").props("role=status")
+            with box("muted small"):
+                text("Check the file with ", tag="span")
+                text(f"trizone design check {name}.toml", tag="code")
+
+    def _download(self) -> None:
+        with self._problem.catching():
+            ui.download.content(toml_text(self._document(self._name)), f"{self._name}.toml", "application/toml")
+
+    def _ask(self) -> None:
+        def document() -> Json:
+            if not name.value.strip():
+                raise ValueError("Fill in: Table name")
+            return self._document(name.value.strip())
+
+        async def create() -> None:
+            with problem.catching(), dialog.client.content:  # the user may close the dialog meanwhile
+                table = name.value.strip()
+                count = await asyncio.to_thread(create_table, self._session, document(), with_items=items.value)
+                dialog.close()
+                with self._created.clear():
+                    text("Created ", tag="span")
+                    ui.link(table, f"/tables/{table}", new_tab=True)
+                    text(f" with {count:,} {'item' if count == 1 else 'items'}.", tag="span")
+
+        with sheet("Create table") as dialog:
+            name = text_field("Table name", self._name).props("autofocus")
+            items = ui.checkbox("Store the sample items", value=True).props("dense")
+            problem = ProblemLine()
+            with box("line"):
+                submit = ActionButton("Create table", create, "primary")
+                ActionButton("Cancel", dialog.close)
+            code = CodePanel(self._session.options)
+        name.on("keydown.enter.prevent", submit.press, [])
+        name.on_value_change(lambda: code.preview(lambda: create_action(document())))
+        code.preview(lambda: create_action(document()))
+
+
+def create_table(session: ConsoleSession, document: Json, *, with_items: bool) -> int:
+    """Returns the number of items stored. Blocks; raises ApiError and ValueError."""
+    session.send(create_action(document))
+    session.monitor.invalidate()
+    if not with_items:
+        return 0
+    sample = Sample(design_of(document))
+    ((name, stored),) = sample.stored.items()
+    with contextlib.closing(RouterClient(session.endpoint, session.variables)) as client:
+        try:
+            while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":
+                client.pause(0.05)
+            store_sample(client, sample)
+        except ApiError as error:
+            raise ValueError(f"{name} was created, but not all of its items were stored: {error.message}") from None
+    return len(stored)

@@ -1,0 +1,57 @@
+"""Results that follow a form, and the fields of such a form."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Final, Generic, TypeVar
+
+from nicegui import ui
+from nicegui.elements.mixins.value_element import ValueElement
+
+from trizone.console.lab.inputs import NumberInput, number_text
+from trizone.console.pages.widgets import ProblemLine, text_field
+
+_Choice = TypeVar("_Choice")
+_Outcome = TypeVar("_Outcome")
+_Field = TypeVar("_Field", bound=ValueElement[Any])
+_WORKER: Final = ThreadPoolExecutor(1, "lab")
+"""More threads would only take turns, and leave the event loop less of the interpreter."""
+
+
+class LiveResults(Generic[_Choice, _Outcome]):
+    """Computes in a thread, for one state of the form at a time. States that are outdated by then are skipped.
+
+    It draws the line for errors, and marks the enclosing element while results are awaited or outdated.
+    """
+
+    def __init__(
+        self, read: Callable[[], _Choice], compute: Callable[[_Choice], _Outcome], show: Callable[[_Outcome], object]
+    ) -> None:
+        self._read, self._compute, self._show = read, compute, show
+        self._part = ui.context.slot.parent
+        self._problem = ProblemLine()
+        self._turn = asyncio.Lock()
+        self._changes = 0
+
+    def watch(self, field: _Field) -> _Field:
+        """Refresh when it changes."""
+        return field.on_value_change(self.refresh)
+
+    def number(self, number: NumberInput, value: float) -> ui.input:
+        """A field that is watched."""
+        return self.watch(text_field(number.label, number_text(value)).props("inputmode=decimal"))
+
+    async def refresh(self) -> None:
+        """Show the outcome of the form, or what is wrong with it."""
+        self._changes = change = self._changes + 1
+        self._part.props["aria-busy"] = True
+        async with self._turn:
+            if change != self._changes:
+                return
+            with self._problem.catching():
+                outcome = await asyncio.get_running_loop().run_in_executor(_WORKER, self._compute, self._read())
+                if change == self._changes and not self._part.is_deleted:
+                    self._show(outcome)
+            self._part.props["aria-busy"] = change != self._changes
