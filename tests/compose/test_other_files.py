@@ -63,10 +63,9 @@ def test_the_encrypted_cluster_stores_no_plain_value(tmp_path: Path, monkeypatch
         create(client)
         client.put_item(TableName=TABLE, Item=item)
         assert client.get_item(TableName=TABLE, Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"] == item
-        found = "grep -rl marker-of-a-value /data; find /data -name identity.json"
         for zone in "abc":
-            (file,) = docker("exec", project.container(f"storagenode-{zone}"), "sh", "-c", found).split()
-            assert file.endswith("identity.json")
+            search = "grep -rl marker-of-a-value /data; find /data -name encrypted -printf %f"
+            assert docker("exec", project.container(f"storagenode-{zone}"), "sh", "-c", search) == "encrypted"
     finally:
         project.end()
 
