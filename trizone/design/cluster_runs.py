@@ -70,6 +70,8 @@ def checked_usage(client: RouterClient, prediction: Prediction) -> DesignUsage:
 
 
 def _checked(client: RouterClient, prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> PatternUse:
+    if use.failure:
+        return use
     sample = prediction.sample
     try:
         differences = [

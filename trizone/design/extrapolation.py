@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from math import prod
+from statistics import fmean
 from typing import Final, NamedTuple
 
 from trizone.design.model import all_hold
@@ -28,33 +29,35 @@ def in_production(sample: Sample, plan: AccessPlan, reading: Reading) -> ScaledR
     as_read = ScaledReading(reading.scanned, len(reading.items), reading.units)
     if all(sample.weight(each) <= 1 for each in sample.design.entities.values() if each.table == plan.table.name):
         return as_read
-    narrowing, read, size, returned = _narrowing(sample, plan), 0.0, 0.0, 0.0
+    share, narrowing = (_narrowing(sample, plan, each) for each in (plan.ranged, plan.wanted.keys()))
+    read = size = returned = 0.0
     for request in plan.requests:
         items, keys = selected(sample, plan, request), [*equalities(request), *plan.fixed]
-        share = narrowing if any(each.operator in ("between", "<=") for each in request.values()) else 1.0
         for item, weight in _weighted(sample, items, keys):
             read += weight * share
             size += weight * share * item.entries[plan.target].size
         wanted = _weighted(sample, filter(plan.wants, items), [*keys, *equalities(plan.wanted)])
         returned += narrowing * sum(weight for _, weight in wanted)
     needed = min(1.0, plan.limit * len(plan.requests) / returned) if plan.limit and returned else 1.0
-    if read * needed <= reading.scanned + 1e-6:
+    if read * needed <= reading.scanned + 1e-6 or not reading.scanned:
         return as_read
-    returned = min(max(returned, len(reading.items)), plan.pattern.limit or read)
+    returned = min(max(returned, min(1, len(reading.items))), plan.pattern.limit or read)
     fetches = returned / max(1, len(reading.items)) if plan.is_global else read * needed / reading.scanned
     units = {target: amount * fetches for target, amount in reading.units.items()}
     units[plan.target] = max(reading.units[plan.target], read_units(round(size * needed), plan.pattern.consistent))
     return ScaledReading(read * needed, returned, units)
 
 
-def _narrowing(sample: Sample, plan: AccessPlan) -> float:
-    """A range covers half of a collection, but all of one that has only one item in the sample."""
-    if not (name := plan.pattern.range):
+def _narrowing(sample: Sample, plan: AccessPlan, names: Iterable[str]) -> float:
+    """Corrects the share that ranges of these attributes cover: of a collection with one sample item, it is all."""
+    ranges = {name: plan.wanted[name] for name in names if plan.wanted[name].operator != "="}
+    fixed = {name: each for name, each in plan.wanted.items() if each.operator == "="}
+    items = [each.values for entity in plan.pattern.entities for each in sample.items[entity.name]]
+    inside = [all_hold(ranges, each) for each in items if all_hold(fixed, each)] if ranges else []
+    if not any(inside):
         return 1.0
-    others = {key: each for key, each in plan.wanted.items() if key != name}
-    items = (each for entity in plan.pattern.entities for each in sample.items[entity.name])
-    inside = [plan.wants(each) for each in items if all_hold(others, each.values)]
-    return RANGE_SHARE * len(inside) / sum(inside)
+    share = RANGE_SHARE if ranges.pop(plan.pattern.range, None) else 1.0
+    return share * fmean(all_hold(ranges, each) for each in items) / fmean(inside)
 
 
 def _weighted(sample: Sample, items: Iterable[SampleItem], fixed: list[str]) -> list[tuple[SampleItem, float]]:

@@ -43,6 +43,10 @@ def key_conditions(entities: tuple[Entity, ...], keys: KeySchema, wanted: Compar
     all_ = [each for each in found if each is not None]
     if all(each.requests == first.requests for each in all_):
         return first._replace(order=set.intersection(*(each.order for each in all_)))
+    if all(not each.order for each in all_):  # each entity has whole keys of its own
+        requests = [request for each in all_ for request in each.requests]
+        distinct = [each for place, each in enumerate(requests) if each not in requests[:place]]
+        return KeyConditions(distinct, set.intersection(*(each.used for each in all_)), set())
     partitions = [[{name: request[name] for name in keys.hash} for request in each.requests] for each in all_]
     if any(each != partitions[0] for each in partitions):
         return None
@@ -107,8 +111,9 @@ class _Resolver:
         return KeyConditions([request], used, set())
 
     def _keeps_order(self, piece: _Piece) -> bool:
-        """In a string, 10 sorts before 9 unless both are padded."""
-        return not piece.is_text or bool(piece.field.width) or self._entity.kind(piece.field.name) == "S"
+        """In a string, 10 sorts before 9 unless both are padded. Seconds since the epoch have ten digits."""
+        name, entity = piece.field.name, self._entity
+        return not piece.is_text or bool(piece.field.width) or entity.kind(name) == "S" or entity.is_timed(name)
 
     def _pieces(self, name: str, width: int = 0, *, is_text: bool = False) -> list[_Piece]:
         value = self._known.get(name)

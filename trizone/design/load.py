@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from trizone.client.router_client import RouterClient
 from trizone.design.api_requests import write_request
 from trizone.design.cluster_runs import ClusterPages, client_of, create_tables
-from trizone.design.model import AccessPattern, DesignError
+from trizone.design.model import AccessPattern, Action, DesignError
 from trizone.design.prediction import Prediction
 from trizone.design.reads import bound, candidates, follow, plan_on
 from trizone.design.report import DesignReport, LoadResult, PatternLoad
@@ -44,6 +44,7 @@ LAG_S_MAX: Final = 0.1
 LOST_SHARE_MAX: Final = 0.05
 """An attempt that loses more of its time is repeated on a smaller scale."""
 THROTTLED_SHARE_MAX: Final = 0.01
+_REVERSE: Final[dict[Action, Action]] = {"put": "delete", "delete": "put", "update": "update"}
 _Run = Callable[[RouterClient], object]
 
 
@@ -60,9 +61,18 @@ def run_load(prediction: Prediction, report: DesignReport, seconds: int) -> Desi
     pairs = zip(prediction.sample.design.patterns, report.patterns, strict=True)
     streams = [_stream(prediction, pattern, use) for pattern, use in pairs if use.per_second and not use.failure]
     requests = sum(each.per_second * each.use.requests for each in streams)
-    units = sum(sum(load.partitions) for load in report.loads)
+    needs: dict[tuple[str, str], float] = defaultdict(float)  # in partitions
+    units, limits = 0.0, ThrottlingPolicy()
+    for use in (each.use for each in streams):
+        for of_run, limit in (
+            (use.read_units, limits.partition_read_units),
+            (use.write_units, limits.partition_write_units),
+        ):
+            for target, amount in of_run.items():
+                units += use.per_second * amount
+                needs[use.table, target] += use.per_second * amount / limit
     least = max(requests / REQUESTS_PER_SECOND, units / UNITS_PER_SECOND)
-    partitions = max([PARTITIONS, *(ceil(2 * sum(load.partitions) / load.limit) for load in report.loads)])
+    partitions = max([PARTITIONS, *(ceil(2 * each) for each in needs.values())])
     while True:
         if least > DIVISORS[-1] or partitions > PARTITIONS_MAX:
             raise DesignError("These rates are too high for --load on this machine; lower them, or check without it.")
@@ -90,20 +100,22 @@ def _stream(prediction: Prediction, pattern: AccessPattern, use: PatternUse) -> 
     if pattern.given:
         among = candidates(sample, pattern)
         plans = [plan_on(sample, pattern, use.index, bound(pattern, each, among)) for each in among[:READS_PLANNED]]
-    in_sample = sum(sum(read.reading.units.values()) for read in reads) / len(reads)
+    in_sample = prediction.sample_units[pattern.name]
     runs = [partial(lambda plan, client: follow(plan, ClusterPages(client, sample)), plan) for plan in plans]
     return _Stream(use, use.per_second * sum(use.read_units.values()) / in_sample, cycle(runs))
 
 
 def _writes(prediction: Prediction, pattern: AccessPattern) -> Iterator[_Run]:
-    """Puts add new items, and updates go back and forth, so that each one changes its item."""
-    sample, first = prediction.sample, pattern.entities[0].count + 1
+    """Puts add new items if they can. Otherwise every second turn undoes the one before, at the same cost."""
+    sample, entity = prediction.sample, pattern.entities[0]
+    first, has_new_items = entity.count + 1, pattern.action == "put" and sample.is_generated(entity)
+    reverse = replace(pattern, action=_REVERSE[pattern.action])
     for turn in count():
         changes = changes_of(sample, pattern, first, turn)
         first += len(changes)
-        for change in changes:
-            turned = ItemWrite(change.after, change.before) if turn % 2 and all(change) else change
-            operation, request = write_request(pattern, sample.design.tables[pattern.table], turned)
+        written = reverse if turn % 2 and not has_new_items else pattern
+        for change in changes if written is pattern else (ItemWrite(after, before) for before, after in changes):
+            operation, request = write_request(written, sample.design.tables[pattern.table], change)
             yield partial(RouterClient.send, operation=operation, request=request)
 
 
@@ -138,7 +150,7 @@ def _scaled(table: Table, divisor: int) -> Table:
 def _send(client: RouterClient, streams: list[_Stream], divisor: int, seconds: int) -> list[PatternLoad] | None:
     def schedule(number: int) -> Iterator[tuple[float, int, _Run]]:
         stream = streams[number]
-        runs = max(1, round(seconds * stream.per_second / divisor))
+        runs = round(seconds * stream.per_second / divisor)
         return (((run + 0.5) * seconds / runs, number, next(stream.runs)) for run in range(runs))
 
     planned = list(heapq.merge(*map(schedule, range(len(streams))), key=lambda each: each[0]))

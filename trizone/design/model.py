@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Literal, TypeAlias
 
 import msgspec
@@ -72,6 +73,11 @@ class AttributeRule(msgspec.Struct, frozen=True):
     when: Comparisons = {}
     stored: bool = True
 
+    @property
+    def inputs(self) -> list[str]:
+        """The attributes that its value follows from."""
+        return self.distribution.inputs if isinstance(self.distribution, ValueTemplate | ComputedShard) else []
+
 
 class Entity(msgspec.Struct, frozen=True):
     """A kind of item. Each of its `attributes` comes after those that it depends on. `count` is for production."""
@@ -81,7 +87,9 @@ class Entity(msgspec.Struct, frozen=True):
     count: int
     attributes: dict[str, AttributeRule] = {}
     items: tuple[Item, ...] = ()
-    """The first items of the sample. What they lack is generated."""
+    """The first items of the sample. What they lack is generated, and the others copy what is not."""
+    identity: tuple[str, ...] = ()
+    """No two items agree in all of these."""
 
     @property
     def names(self) -> set[str]:
@@ -120,6 +128,8 @@ class Entity(msgspec.Struct, frozen=True):
 
     def is_unique(self, *names: str) -> bool:
         """Whether no two items agree in all of these attributes."""
+        if self.identity and self.roots(*self.identity) <= self.roots(*names):
+            return True
         return any(isinstance(each, Numbered) and not each.distinct for each in self._root_distributions(names))
 
     def is_timed(self, *names: str) -> bool:
@@ -128,9 +138,13 @@ class Entity(msgspec.Struct, frozen=True):
 
     def depends_on(self, name: str, changed: str) -> bool:
         """Whether a change of one attribute may change another."""
-        distribution = self.distribution(name)
-        inputs = distribution.inputs if isinstance(distribution, ValueTemplate | ComputedShard) else ()
+        inputs = self.attributes[name].inputs if name in self.attributes else ()
         return name == changed or any(self.depends_on(each, changed) for each in inputs)
+
+    def implies(self, present: Iterable[str], name: str, comparison: Comparison) -> bool:
+        """Whether an item that has the `present` attributes meets a comparison, because one exists only then."""
+        rules = (rule for each in present if (rule := self.attributes.get(each)))
+        return any(rule.when.get(name) == comparison or self.implies(rule.inputs, name, comparison) for rule in rules)
 
     def _root_distributions(self, names: tuple[str, ...]) -> list[Distribution | None]:
         return [self.distribution(root) for root in self.roots(*names)]

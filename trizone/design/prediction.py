@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Sequence
+from math import ceil
 from statistics import fmean
 from typing import Final, NamedTuple, TypeVar
 
@@ -25,10 +26,12 @@ from trizone.design.usage import DesignFinding, DesignUsage, LoadCounter, Patter
 from trizone.design.writes import ItemWrite, changes_of, operation_of, units_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import Direction
+from trizone.dynamo.values import dump
 from trizone.formats.plain_json import plain_text
 
 EXAMPLES: Final = 5
-"""Runs of each pattern, with different items."""
+"""Runs of each pattern on a cluster, with different items."""
+GROUPS: Final = 8
 _Element = TypeVar("_Element")
 
 
@@ -46,6 +49,8 @@ class Prediction:
         self.sample = sample
         self.reads: dict[str, list[PlannedRead]] = {}
         self.writes: dict[str, list[ItemWrite]] = {}
+        self.sample_units: dict[str, float] = {}
+        """The mean of a read's runs before it is scaled up."""
         self._loads: dict[tuple[str, str, Direction], LoadCounter] = defaultdict(LoadCounter)
         self._findings: list[DesignFinding] = []
         design = sample.design
@@ -78,38 +83,34 @@ class Prediction:
                 sides = [side for side in change if side and target in side.entries]
                 for side in sides:
                     self._add_load(pattern, side, target, "Write", amount / len(sides) / len(changes))
-        self.writes[pattern.name] = _spaced(changes)
+        self.writes[pattern.name] = _spaced(changes, EXAMPLES)
         return use.having(write_units=_mean(units))
 
     def _read(self, pattern: AccessPattern) -> PatternUse:
         among = candidates(self.sample, pattern)
-        if not among and (pattern.given or pattern.range):
+        if not among and (pattern.expect != 0 or pattern.given or pattern.range):
             return PatternUse(pattern.name, pattern.table, "", pattern.per_second).failed(*remedies.NO_ITEMS)
-        examples = _spaced([each for each in among if each.entity is among[0].entity])
-        runs = [bound(pattern, each, among) for each in examples] if pattern.given else []
-        runs = runs or [bound(pattern, among[0], among) if among else pattern.where]
+        groups = _caller_groups(pattern, among)
+        runs = [bound(pattern, group[0], among) if group else pattern.where for group in groups]
         ranked = self._ranked(pattern, runs[0])
         best = next((each for each in ranked if not remedies.refusal(each.plan, among)), None)
         forced = next((each for each in ranked if each.plan.target == pattern.index), None)
-        chosen = forced or best or ranked[0]
-        use = PatternUse(pattern.name, pattern.table, chosen.plan.operation, pattern.per_second, chosen.plan.target)
-        if refusal := remedies.refusal(chosen.plan, among):
+        plan = (forced or best or ranked[0]).plan
+        use = PatternUse(pattern.name, pattern.table, plan.operation, pattern.per_second, plan.target)
+        if refusal := remedies.refusal(plan, among):
             return use.failed(*refusal)
-        reads = self.reads[pattern.name] = [self._planned(pattern, chosen.plan.target, wanted) for wanted in runs]
-        use = self._measured(use, reads)
-        for target, amount in use.read_units.items():
-            held = selected(self.sample, chosen.plan, {}) if use.operation == "Scan" else among
-            for each in held:
-                self._add_load(pattern, each, target, "Read", amount / len(held))
-        self._findings += remedies.read_findings(chosen.plan)
+        reads = [self._planned(pattern, plan.target, wanted) for wanted in runs]
+        self.reads[pattern.name] = _spaced(reads, EXAMPLES)
+        self._findings += remedies.read_findings(plan)
+        use = self._measured(use, reads, groups)
         return remedies.judged(use, self.sample, reads, [each.plan for each in ranked], among)
 
     def _ranked(self, pattern: AccessPattern, wanted: Comparisons) -> list[PlannedRead]:
         """A plan on the table and on each index, best first."""
 
-        def rank(read: PlannedRead) -> tuple[bool, bool, float, int]:
-            units = sum(in_production(self.sample, *read).units.values())
-            return read.plan.operation == "Scan", not read.plan.is_sorted, units, read.reading.scanned
+        def rank(read: PlannedRead) -> tuple[bool, bool, bool, float, int]:
+            plan, units = read.plan, sum(in_production(self.sample, *read).units.values())
+            return plan.operation == "Scan", plan.ignores_caller, not plan.is_sorted, units, read.reading.scanned
 
         targets = (TABLE, *indexes_of(self.sample.design.tables[pattern.table]))
         return sorted((self._planned(pattern, target, wanted) for target in targets), key=rank)
@@ -120,14 +121,24 @@ class Prediction:
             raise DesignError(problem, ("patterns", pattern.name, "where"))
         return PlannedRead(plan, follow(plan, SamplePages(self.sample)))
 
-    def _measured(self, use: PatternUse, reads: list[PlannedRead]) -> PatternUse:
-        runs = [in_production(self.sample, *read) for read in reads]
+    def _measured(self, use: PatternUse, reads: list[PlannedRead], groups: list[list[SampleItem]]) -> PatternUse:
+        """Each read stands for the callers of its group. Also adds their load."""
+        plan, runs = reads[0].plan, [in_production(self.sample, *read) for read in reads]
+        weights = [len(group) or 1 for group in groups]
+        scanned = selected(self.sample, plan, {}) if plan.operation == "Scan" else None
+        units = _mean([run.units for run in runs], weights)
+        parts = [(run.units, group, len(group) / sum(weights)) for run, group in zip(runs, groups, strict=True)]
+        for of_run, held, share in [(units, scanned, 1.0)] if scanned else parts:
+            for target, amount in of_run.items():
+                for each in held:
+                    self._add_load(plan.pattern, each, target, "Read", amount * share / len(held))
+        self.sample_units[use.name] = fmean([sum(read.reading.units.values()) for read in reads], weights)
         return use.having(
-            condition=_condition_text(reads[0].plan),
-            requests=fmean(read.reading.requests for read in reads),
-            items_read=fmean(run.items_read for run in runs),
-            items_returned=fmean(run.items_returned for run in runs),
-            read_units=_mean([run.units for run in runs]),
+            condition=_condition_text(plan),
+            requests=fmean([read.reading.requests for read in reads], weights),
+            items_read=fmean([run.items_read for run in runs], weights),
+            items_returned=fmean([run.items_returned for run in runs], weights),
+            read_units=units,
             is_scaled=any(run.items_read > read.reading.scanned for run, read in zip(runs, reads, strict=True)),
         )
 
@@ -144,16 +155,26 @@ class Prediction:
         )
 
 
-def _spaced(elements: Sequence[_Element]) -> list[_Element]:
-    count = min(EXAMPLES, len(elements))
+def _caller_groups(pattern: AccessPattern, among: list[SampleItem]) -> list[list[SampleItem]]:
+    """The items of each of the commonest `given` values, and then the others in groups with similar numbers."""
+    by_value = defaultdict(list)
+    for each in among:
+        if each.entity is among[0].entity or not pattern.given:
+            by_value[dump({name: each.values[name] for name in pattern.given})].append(each)
+    callers = sorted(by_value.values(), key=len, reverse=True) or [[]]
+    others = [each for caller in callers[GROUPS:] for each in caller]
+    size = ceil(len(others) / GROUPS) or 1
+    return [*callers[:GROUPS], *(others[at : at + size] for at in range(0, len(others), size))]
+
+
+def _spaced(elements: Sequence[_Element], most: int) -> list[_Element]:
+    count = min(most, len(elements))
     return [elements[place * len(elements) // count] for place in range(count)]
 
 
-def _mean(runs: Sequence[Units]) -> Units:
-    total: Counter[str] = Counter()
-    for units in runs:
-        total.update(units)
-    return {target: amount / len(runs) for target, amount in total.items()}
+def _mean(runs: Sequence[Units], weights: Sequence[int] | None = None) -> Units:
+    targets = dict.fromkeys(target for units in runs for target in units)
+    return {target: fmean([units.get(target, 0) for units in runs], weights) for target in targets}
 
 
 def _condition_text(plan: AccessPlan) -> str:

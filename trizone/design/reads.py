@@ -41,6 +41,8 @@ class AccessPlan(msgspec.Struct, frozen=True):
     requests: list[Comparisons]
     fixed: set[str]
     """The attributes whose values the key conditions fix."""
+    ranged: set[str]
+    """Those of which they take a range."""
     filter: Comparisons
     is_sorted: bool
     """The items arrive in the order that the pattern asks for."""
@@ -69,7 +71,13 @@ class AccessPlan(msgspec.Struct, frozen=True):
     @property
     def limit(self) -> int:
         """The `Limit` of each request; 0 for none."""
-        return self.pattern.limit if self.is_sorted else 0
+        is_search = self.operation == "Scan" and self.wanted  # small pages would only multiply its requests
+        return self.pattern.limit if self.is_sorted and not is_search else 0
+
+    @property
+    def ignores_caller(self) -> bool:
+        """Whether its keys use nothing of what the caller knows."""
+        return bool(self.pattern.given) and self.fixed.isdisjoint(self.pattern.given)
 
     def wants(self, item: SampleItem) -> bool:
         """Whether the application asks for this item."""
@@ -127,6 +135,9 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
     keys = (index or table).keys
     conditions = key_conditions(pattern.entities, keys, wanted)
     requests, used, order = conditions or ([{}], set(), set())
+    used = used | {
+        name for name in wanted if all(each.implies(keys.attributes, name, wanted[name]) for each in pattern.entities)
+    }
     stored = [{name for each in sample.items[entity.name] for name in each.item} for entity in pattern.entities]
     rest = {name: each for name, each in wanted.items() if name not in used and all(name in names for names in stored)}
     projected = projected_names(table, index) if index else None
@@ -139,7 +150,9 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
         hidden |= rest.keys() - projected
     filter_ = {name: each for name, each in rest.items() if name not in hidden}
     fixed = used & equalities(wanted).keys()
-    return AccessPlan(pattern, table, index, wanted, requests, fixed, filter_, is_sorted, fetches)
+    return AccessPlan(
+        pattern, table, index, wanted, requests, fixed, order & wanted.keys() - fixed, filter_, is_sorted, fetches
+    )
 
 
 def follow(plan: AccessPlan, source: PageSource) -> Reading:
@@ -163,8 +176,11 @@ def follow(plan: AccessPlan, source: PageSource) -> Reading:
 
 
 def _pages(plan: AccessPlan, source: PageSource) -> Iterator[ReadPage]:
+    if plan.operation == "TransactGetItems":
+        yield source.get(plan, list(map(equalities, plan.requests)))
+        return
     for request in plan.requests:
-        if plan.operation not in ("Query", "Scan"):
+        if plan.operation == "GetItem":
             yield source.get(plan, [equalities(request)])
             continue
         start, found = None, 0

@@ -14,7 +14,9 @@ from trizone.dynamo.capacity import write_units
 Problem: TypeAlias = tuple[str, str]
 """A failure and its remedy."""
 NO_ITEMS: Final = ("No sample item matches it.", "Add such an item to its entity, or correct `where`.")
-UNIQUE_KEY: Final = "Add a unique attribute, such as an id, to the sort key."
+UNIQUE_KEY: Final = (
+    "Add a unique attribute, such as an id, to the sort key; or, if equal keys mean the same item, set `identity`."
+)
 _LOCAL_INDEX: Final = "It must be created with the table, and limits each partition key to 10 GB."
 
 
@@ -72,8 +74,9 @@ def judged(
 ) -> PatternUse:
     """`use` with its failure and remedy, if it has any."""
     plan, pattern = reads[0][0], reads[0][0].pattern
-    is_sparse_list = plan.index is not None and not pattern.given and use.items_read == use.items_returned
-    is_blind = bool(pattern.given) and plan.fixed.isdisjoint(pattern.given) and use.items_read > use.items_returned
+    is_sparse = any(plan.target not in each.entries for each in sample.stored[pattern.table].values())
+    is_sparse_list = is_sparse and not pattern.given and use.items_read == use.items_returned
+    is_blind = plan.ignores_caller and use.items_read > use.items_returned
     if is_blind or (plan.operation == "Scan" and not is_sparse_list):
         for other in alternatives:
             if other.operation == "Query" and (problem := refusal(other, among)) == _strong_read_of(other):

@@ -22,7 +22,9 @@ from trizone.dynamo.values import Item, dump
 ENTITY_ITEMS_MAX: Final = 1_500
 ITEMS_MAX: Final = 15_000
 BYTES_MAX: Final = 16 << 20
-"""Of all generated items of a design."""
+"""Of all generated items of a design, as far as `PROBES` items of each entity tell."""
+PROBES: Final = 20
+ALL_BYTES_MAX: Final = 256 << 20
 TABLE: Final = ""
 """Stands for the table itself among the names of its indexes."""
 
@@ -62,7 +64,8 @@ class Sample:
             for name, table in design.tables.items()
         }
         self._sizes = {name: self._size_of(entity) for name, entity in design.entities.items()}
-        self.items = {name: list(self._stored_items(entity)) for name, entity in design.entities.items()}
+        self._bytes = 0
+        self.items = {name: self._stored_items(entity) for name, entity in design.entities.items()}
         """By entity, with those that a later item of the same key overwrites."""
         self.stored: dict[str, dict[bytes, SampleItem]] = {name: {} for name in design.tables}
         """By table and row key."""
@@ -97,29 +100,47 @@ class Sample:
 
     def weight(self, entity: Entity) -> float:
         """The items in production for each one in the sample."""
-        return entity.count / max(1, len(self.items[entity.name]))
+        is_whole = entity.count <= max(len(entity.items), self._sizes[entity.name])
+        return 1.0 if is_whole else entity.count / len(self.items[entity.name])
 
     def _size_of(self, entity: Entity) -> int:
         if not self.is_generated(entity):
             return len(entity.items)
-        size = sum(entry.size for entry in self._drawn(entity, 0, 1, 1, None).entries.values())
+        size = max(_bytes_of(self._drawn(entity, place, PROBES, 1, 0.0)) for place in range(PROBES))
         return max(8, min(ENTITY_ITEMS_MAX, min(ITEMS_MAX, BYTES_MAX // size) // len(self.design.entities)))
 
-    def _stored_items(self, entity: Entity) -> Iterator[SampleItem]:
+    def _stored_items(self, entity: Entity) -> list[SampleItem]:
         size = max(len(entity.items), min(entity.count, self._sizes[entity.name]))
-        return (self._drawn(entity, place, size, 1, None) for place in range(size))
+        items: dict[bytes | int, SampleItem] = {}
+        for place in range(size):
+            item = self._drawn(entity, place, size, 1, None)
+            identity = {name: item.values[name] for name in entity.identity if name in item.values}
+            items.setdefault(dump(identity) if identity else place, item)
+            self._bytes += _bytes_of(item)
+            if self._bytes > ALL_BYTES_MAX:
+                sentence = f"The sample exceeds {ALL_BYTES_MAX >> 20} MB with its indexes; use fewer or smaller items."
+                raise DesignError(sentence, ("entities", entity.name))
+        return list(items.values())
 
     def _drawn(self, entity: Entity, place: int, size: int, first: int, written_s: float | None) -> SampleItem:
         drawn, shares = {}, {}
-        for name, attribute in entity.attributes.items():
-            if not isinstance(distribution := attribute.distribution, ValueTemplate | ComputedShard):
-                quantile = _quantiles(f"{entity.name}/{name}/{first}", size)[place]
-                drawn[name], shares[name] = distribution.draw(
-                    Draw(first + place, quantile, size, entity.count, written_s)
+        for name, rule in entity.attributes.items():
+            if isinstance(distribution := rule.distribution, ComputedShard):
+                shares[name] = 1 / distribution.shards
+            elif not isinstance(distribution, ValueTemplate):
+                draw = Draw(
+                    first + place,
+                    _quantiles(f"{entity.name}/{name}/{first}", size)[place],
+                    size,
+                    entity.count,
+                    written_s,
                 )
+                drawn[name], shares[name] = distribution.draw(draw)
+        given = entity.items[place % len(entity.items)] if entity.items else {}
         if written_s is None and place < len(entity.items):
-            return self._completed(entity, drawn | entity.items[place], shares, place + 1)
-        return self._completed(entity, drawn, shares)
+            return self._completed(entity, drawn | given, shares, place + 1)
+        copied = {name: value for name, value in given.items() if name not in entity.attributes}
+        return self._completed(entity, drawn | copied, shares)
 
     def _completed(self, entity: Entity, drawn: Item, shares: dict[str, float], number: int = 0) -> SampleItem:
         table = self.design.tables[entity.table]
@@ -140,6 +161,10 @@ class Sample:
             if (entry := projection.entry(key, item, body, size)) is not None:
                 entries[projection.index.name] = entry
         return SampleItem(entity, drawn, shares, values, item, entries)
+
+
+def _bytes_of(item: SampleItem) -> int:
+    return sum(entry.size for entry in item.entries.values())
 
 
 def _values(entity: Entity, drawn: Item) -> Item:

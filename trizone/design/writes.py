@@ -42,7 +42,10 @@ def changes_of(sample: Sample, pattern: AccessPattern, first: int = 1, written_s
     items = candidates(sample, pattern)
     if pattern.action == "delete":
         return [ItemWrite(each, None) for each in items]
-    return [ItemWrite(each, sample.changed(each, dict(_new_values(sample, pattern, each)))) for each in items]
+    pairs = (
+        (each, dict(_new_values(pattern, each, items[at + 1 : at + 50] or items[:50]))) for at, each in enumerate(items)
+    )
+    return [ItemWrite(each, sample.changed(each, values)) for each, values in pairs]
 
 
 def units_of(change: ItemWrite, *, transaction: bool) -> Units:
@@ -60,9 +63,11 @@ def units_of(change: ItemWrite, *, transaction: bool) -> Units:
     return units
 
 
-def _new_values(sample: Sample, pattern: AccessPattern, item: SampleItem) -> Iterator[tuple[str, AttributeValue]]:
+def _new_values(
+    pattern: AccessPattern, item: SampleItem, nearby: list[SampleItem]
+) -> Iterator[tuple[str, AttributeValue]]:
     for name, value in pattern.changes.items():
-        yield name, value or _another(item.values.get(name), name, sample.items[item.entity.name])
+        yield name, value or _another(item.values.get(name), name, nearby)
     if pattern.append:
         elements = item.values.get(pattern.append, {}).get("L", [])
         yield pattern.append, {"L": [*elements, elements[0] if elements else _ELEMENT]}
@@ -70,7 +75,7 @@ def _new_values(sample: Sample, pattern: AccessPattern, item: SampleItem) -> Ite
 
 def _another(old: AttributeValue | None, name: str, items: list[SampleItem]) -> AttributeValue:
     """That of another item if there is one, or else one of the same size."""
-    nearby = (each.values[name] for each in items[:100] if name in each.values)
+    nearby = (each.values[name] for each in items if name in each.values)
     if found := next((each for each in nearby if old is None or not equal(each, old)), None):
         return found
     match old:

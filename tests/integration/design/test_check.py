@@ -49,6 +49,7 @@ def test_a_warning_fails_only_a_strict_check(check, options, code):
     ("old", "new", "causes"),
     [
         ("", "", []),
+        ("per_second = 10\n", '[patterns.nightly]\nread = "order"\nper_second = 0.00001\n', []),
         ('partition_key = "customerId"', 'partition_key = "status"', ["the table"]),
         ("[entities", 'indexes.by_day.partition_key = "orderDate"\n[entities', ["an index"]),
         ("[entities", "read_units = 500\nwrite_units = 700\n[entities", ["the table"]),

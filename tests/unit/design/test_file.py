@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.support.samples.designs import EXAMPLES, predicted, shop
+from tests.support.samples.designs import EXAMPLES, predicted, shop, sized
 from tests.support.sources import ROOT
 from trizone.design.file.reading import FILE_BYTES_MAX, prediction_of
 from trizone.design.model import DesignError
@@ -36,7 +36,7 @@ def test_the_design_in_the_manual_works():
         (SHOP, 'range = "orderDate"', 'set = ["amount"]', "set does not go with read."),
         (SHOP, 'range = "orderDate"', "where = { amount = { betwen = [1, 2] } }", "Did you mean between?"),
         (SHOP, 'range = "orderDate"', "where = { amount = { between = [2, 1] } }", "a lower and an upper bound"),
-        (USERS, 'where = { group = "A" }', "where = { SK = 5 }", "a value of type S"),
+        (USERS, 'where = { group = "A" }\nexpect = 2', "where = { SK = 5 }\nexpect = 0", "a value of type S"),
         (SHOP, 'range = "orderDate"', 'index = "by_date"', "by_date is not an index of its table."),
         (SHOP, 'put = "order"', 'put = "ordr"', "Did you mean order?"),
         (SHOP, "distinct = 200", "distinkt = 200", "Did you mean distinct?"),
@@ -75,6 +75,13 @@ def test_a_mistake_is_named_with_its_line(text, old, new, problem):
 def test_a_file_that_cannot_be_read(content, problem):
     with pytest.raises(DesignError, match=problem):
         prediction_of(content)
+
+
+def test_a_small_file_cannot_ask_for_a_huge_sample():
+    design = sized(400_000, {})
+    design["entities"]["thing"]["items"] *= 5_000
+    with pytest.raises(DesignError, match="exceeds 256 MB"):
+        predicted(design)
 
 
 def test_templates_cannot_multiply_without_bound():

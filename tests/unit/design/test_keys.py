@@ -116,3 +116,23 @@ def test_a_collection_that_is_read_whole_grows_unless_something_bounds_it(change
     design = shop(place={"put": "order"}, reader=reader, **change.get("patterns", {}))
     design["tables"]["orders"] |= change.get("table", {})
     assert bool(findings(design, "growth")) == grows
+
+
+def test_updates_spread_their_new_values():
+    move = {"update": "order", "set": ["customerId"], "per_second": 1_200}
+    design = shop("orderId", None, indexes={"by_customer": {"partition_key": "customerId"}}, move=move)
+    assert max(each.keys[0].units for each in report(design).loads) < 50
+
+
+def test_the_two_sides_of_a_relation_can_be_its_identity():
+    design = shop("customerId", "amount", place=PLACE, mine=read(given="customerId"))
+    assert report(design).failed
+    design["entities"]["order"]["identity"] = ["customerId", "amount"]
+    assert (report(design).failed, findings(design, "unique")) == ([], [])
+
+
+def test_the_largest_collection_is_charged_its_own_reads():
+    """The first of 100,000 customers has 9 % of the orders and of the reads, each of about 9,000 units."""
+    attributes = {"customerId": {"distinct": 100_000, "skew": 1}}
+    (load,) = report(shop(attributes=attributes, count=10_000_000, mine=read(given="customerId"))).loads
+    assert (load.keys[0].key, load.keys[0].units) == ("customerId = 1", pytest.approx(900, rel=0.2))

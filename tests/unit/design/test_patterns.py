@@ -143,3 +143,72 @@ def test_the_commonest_value_follows_zipfs_law():
     """With the exponent 1, the first of 100 values has 1 / (1 + 1/2 + … + 1/100), or 19 %."""
     (load,) = report(shop(attributes={"customerId": {"distinct": 100, "skew": 1}})).loads
     assert (load.keys[0].key, load.keys[0].units) == ("customerId = 1", pytest.approx(0.19 * 1_500, rel=0.1))
+
+
+def test_a_sorted_index_that_ignores_the_caller_does_not_replace_the_table():
+    pattern = read(given="customerId", where={"status": "PENDING"}, order_by="amount")
+    use = verdict(pattern, indexes={"by_status": {"partition_key": "status", "sort_key": "amount"}})
+    assert (use.index, use.failure) == ("", "")
+
+
+def test_a_read_that_matches_nothing_fails_unless_it_expects_that():
+    assert verdict(read(where={"customerId": "C1"})).failure == "No sample item matches it."
+    assert verdict(read(where={"customerId": "C1"}, expect=0)).read_units == {"": 0.5}
+
+
+def test_a_transaction_reads_several_entities_by_their_keys():
+    design = example("users")
+    design["entities"]["settings"] = {
+        "items": [{"userId": "123"}],
+        "attributes": {"PK": "USER#{userId}", "SK": "SETTINGS"},
+    }
+    design["patterns"] = {"both": {"read": ["profile", "settings"], "where": {"userId": "123"}, "transaction": True}}
+    (use,) = report(design).patterns
+    assert (use.operation, use.requests, use.items_returned, use.read_units) == ("TransactGetItems", 1, 2, {"": 4})
+
+
+def test_a_sparse_index_needs_no_filter_for_its_own_condition():
+    attributes = {
+        "status": {"choices": {"OPEN": 1, "DONE": 9}},
+        "openBy": {"value": "{customerId}", "when": {"status": "OPEN"}},
+    }
+    pattern = read(given="customerId", where={"status": "OPEN"}, attributes=["orderKey"])
+    indexes = {"open": {"partition_key": "openBy", "projection": "KEYS_ONLY"}}
+    design = shop(attributes=attributes, indexes=indexes, count=600_000, mine=pattern)
+    (use,) = report(design).patterns
+    assert (use.index, report(design).findings) == ("open", [])
+    assert (use.items_read, use.items_returned) == pytest.approx((1_000, 1_000))
+
+
+def test_a_scan_of_a_whole_index_is_a_scan():
+    indexes = {"by_store": {"partition_key": "storeId", "projection": "KEYS_ONLY"}}
+    assert findings(shop(indexes=indexes, stores=read(attributes=["storeId"])), "scan")
+
+
+@pytest.mark.parametrize("shard", [{"shards": 4}, {"shards": 4, "of": "orderId"}])
+def test_sharded_reads_are_scaled_to_production(shard):
+    use = verdict(read(), partition_key="PK", attributes={"shard": shard, "PK": "ALL#{shard}"}, count=3_000_000)
+    assert use.items_read == pytest.approx(3_000_000)
+
+
+@pytest.mark.parametrize(
+    ("where", "items_read"), [({"amount": {">": 180}}, 100), ({"orderDate": {">": "2026-09-29"}}, 10)]
+)
+def test_a_comparison_keeps_its_share_of_a_collection_that_the_sample_has_one_item_of(where, items_read):
+    use = verdict(read(given="customerId", where=where), count=10**7, attributes={"customerId": {"distinct": 10**5}})
+    assert (use.items_read, use.items_returned) == pytest.approx((items_read, 10), rel=0.1)
+
+
+def test_generated_items_copy_what_only_the_given_ones_have():
+    design = shop()
+    design["entities"]["order"]["items"] = [{"note": "x" * 5_000}]
+    assert report(design).patterns[0].write_units == {"": 5}
+
+
+def test_seconds_since_the_epoch_keep_their_order_in_a_string():
+    attributes = {"at": {"time": "epoch"}, "orderKey": "AT#{at}#{orderId}"}
+    assert verdict(read(given="customerId", order_by="at", limit=2), attributes=attributes).items_read == 2
+
+
+def test_a_search_with_a_limit_takes_no_request_for_each_item():
+    assert verdict(read(given="orderId", limit=1, scan=True)).requests == 1

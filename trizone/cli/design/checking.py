@@ -30,8 +30,12 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
             create_tables(client, prediction.sample)
             report = report_of(checked_usage(client, prediction), design.prices, design.utilization)
         if load_s:
-            with located(content):
-                report = run_load(prediction, report, load_s)
+            try:
+                with located(content):
+                    report = run_load(prediction, report, load_s)
+            except DesignError:
+                print_report(report, strict=strict, as_json=as_json)
+                raise
     except OSError as error:
         raise CommandError(printable(f"{error.filename or path} cannot be read: {error.strerror}.")) from None
     except DesignError as error:

@@ -39,6 +39,7 @@ class _EntitySection(msgspec.Struct):
     count: Annotated[int, Meta(ge=1, le=10**15)] | None = None
     attributes: Annotated[dict[str, Any], Meta(max_length=ATTRIBUTES_MAX)] = {}
     items: list[dict[str, Any]] = []
+    identity: list[str] = []
 
 
 class _AttributeSection(msgspec.Struct):
@@ -70,7 +71,9 @@ def entity_of(name: str, raw: object, tables: list[str], count: int) -> Entity:
     names = {*given.attributes, *(name for item in items for name in item)}
     attributes = {each: _attribute(raw, names, (*path, "attributes", each)) for each, raw in given.attributes.items()}
     count = max(len(items), given.count or len(items) or count)
-    return Entity(name, table, count, _in_order(attributes, (*path, "attributes")), items)
+    for each in given.identity:
+        check_known(each, names, "an attribute of its entity", (*path, "identity"))
+    return Entity(name, table, count, _in_order(attributes, (*path, "attributes")), items, tuple(given.identity))
 
 
 def _attribute(raw: Any, names: set[str], path: KeyPath) -> AttributeRule:
@@ -85,10 +88,11 @@ def _attribute(raw: Any, names: set[str], path: KeyPath) -> AttributeRule:
     for key in raw.keys() - {kind, *_OPTIONS[kind], "when", "stored"}:
         advice = ' Write unique = "O{n:04}".' if (kind, key) == ("unique", "format") else ""
         raise DesignError(f"{key} does not go with {kind}.{advice}", (*path, key))
-    distribution = _distribution(kind, given, (*path, kind))
-    for each in distribution.inputs if isinstance(distribution, ValueTemplate | ComputedShard) else ():
+    when = comparisons_of(given.when, names, (*path, "when"))
+    rule = AttributeRule(_distribution(kind, given, (*path, kind)), when, given.stored)
+    for each in rule.inputs:
         check_known(each, names, "an attribute of its entity", path)
-    return AttributeRule(distribution, comparisons_of(given.when, names, (*path, "when")), given.stored)
+    return rule
 
 
 def _distribution(kind: str, given: _AttributeSection, path: KeyPath) -> Distribution:
@@ -137,18 +141,14 @@ def _template(text: str, path: KeyPath) -> ValueTemplate:
 
 
 def _in_order(attributes: dict[str, AttributeRule], path: KeyPath) -> dict[str, AttributeRule]:
-    inputs = {
-        name: each.distribution.inputs if isinstance(each.distribution, ValueTemplate | ComputedShard) else []
-        for name, each in attributes.items()
-    }
-    needs = {name: [*inputs[name], *each.when] for name, each in attributes.items()}
+    needs = {name: [*each.inputs, *each.when] for name, each in attributes.items()}
     try:
         order = [name for name in TopologicalSorter(needs).static_order() if name in attributes]
     except CycleError as error:
         raise DesignError(f"{' needs '.join(error.args[1][::-1])}.", (*path, error.args[1][0])) from None
     parts: dict[str, int] = {}
     for name in order:
-        parts[name] = 1 + sum(parts.get(each, 1) for each in inputs[name])
+        parts[name] = 1 + sum(parts.get(each, 1) for each in attributes[name].inputs)
         if parts[name] > PARTS_MAX:
             raise DesignError(f"{dotted((name,))} is made of more than {PARTS_MAX} parts.", (*path, name))
     return {name: attributes[name] for name in order}
