@@ -111,7 +111,7 @@ class Router:
         self._file_users = [key.user for key in known_keys]
         self._tasks, self._background = Tasks(), Tasks()
         self.guard = self._make_guard(keyring, known_keys, clock)
-        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations, clock)
+        self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations, clock, transport)
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
         unlock = unlock or unlock_with(settings, clock, random)

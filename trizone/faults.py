@@ -15,7 +15,7 @@ from trizone.client.target import parse_endpoint
 from trizone.cluster.faults.model import Fault, FaultError, FaultStatus
 from trizone.errors import ClientError
 
-__all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
+__all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "LeaderOf", "RequestScope"]
 
 
 class RequestScope(TypedDict, total=False):
@@ -29,6 +29,14 @@ class RequestScope(TypedDict, total=False):
     key: Mapping[str, Any]
     next: int
     seconds: float
+
+
+class LeaderOf(TypedDict, total=False):
+    """The node that leads most partitions of `table` or of its global `index`, or the partition with `key`."""
+
+    table: str
+    index: str
+    key: Mapping[str, Any]
 
 
 class FaultHandle:
@@ -47,6 +55,11 @@ class FaultHandle:
     def active(self) -> bool:
         """Whether it is still in effect."""
         return self._faults.status(self.id).active
+
+    @property
+    def node(self) -> str | None:
+        """The storage node that it affects, also if it was chosen as a table's leader."""
+        return self._faults.status(self.id).fault.node
 
     def clear(self) -> None:
         """End it, unless it has ended."""
@@ -167,13 +180,15 @@ class Faults:
         """Split each partition of the table, or the one with `key`. Its shard closes and gets two children."""
         self.add("split-shards", table=table, key=key)
 
-    def kill(self, node: str, *, seconds: float | None = None) -> FaultHandle:
-        """Stop a storage node as a crash would. It starts again when the fault ends."""
-        return self.add("kill", node=node, seconds=seconds)
+    def kill(self, node: str | None = None, *, seconds: float | None = None, **leader: Unpack[LeaderOf]) -> FaultHandle:
+        """Stop a storage node, or the leader of a `table`, as a crash would. It starts again when the fault ends."""
+        return self.add("kill", node=node, seconds=seconds, **leader)
 
-    def freeze(self, node: str, *, seconds: float | None = None) -> FaultHandle:
-        """Suspend a storage node: its connections stay open, and it sends nothing."""
-        return self.add("freeze", node=node, seconds=seconds)
+    def freeze(
+        self, node: str | None = None, *, seconds: float | None = None, **leader: Unpack[LeaderOf]
+    ) -> FaultHandle:
+        """Suspend a storage node, or the leader of a `table`: its connections stay open, and it sends nothing."""
+        return self.add("freeze", node=node, seconds=seconds, **leader)
 
     def restart(self, node: str) -> None:
         """Start a storage node on its data, after killing it if it runs. This ends its kill and freeze faults."""

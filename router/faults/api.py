@@ -11,7 +11,17 @@ import orjson
 
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import AddFault, ClearFaults, FaultState, ListFaults, NodeLocation
-from trizone.cluster.faults.model import PATH, REQUEST_KINDS, TRIGGER_KINDS, Fault, FaultError, FaultStatus, fault_from
+from trizone.cluster.faults.model import (
+    PATH,
+    REQUEST_KINDS,
+    STOP_KINDS,
+    TRIGGER_KINDS,
+    Fault,
+    FaultError,
+    FaultStatus,
+    fault_from,
+)
+from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
 from trizone.dynamo.errors import ApiError, validation
@@ -21,6 +31,7 @@ from trizone.router.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
 from trizone.router.faults.indexes import await_indexes
 from trizone.router.faults.injection import FaultyRequest
+from trizone.router.faults.leaders import find_leader
 from trizone.router.faults.shards import split_shards
 from trizone.router.faults.triggers import BatchFaults
 from trizone.router.faults.validation import check_fault
@@ -40,8 +51,10 @@ class RouterFaults:
         executor: Executor,
         operations: Mapping[str, Operation],
         clock: Clock,
+        transport: Transport,
     ) -> None:
         self._clock = clock
+        self._transport = transport
         self.active = False
         self.events = InjectedEvents()
         self.batches = BatchFaults(agent)
@@ -77,6 +90,8 @@ class RouterFaults:
             await await_indexes(fault, self._catalog, self._executor)
         elif fault.kind == "split-shards":
             await split_shards(fault, self._catalog)
+        elif fault.kind in STOP_KINDS and fault.node is None:  # the other processes look only at the node
+            fault = msgspec.structs.replace(fault, node=await find_leader(fault, self._catalog, self._transport))
         nodes = {node.address: NodeLocation(node.name, node.zone) for node in topology.nodes.values()}
         return await self._agent.command(AddFault(fault, nodes), COMMAND_SECONDS)
 

@@ -35,16 +35,21 @@ async def split_shards(fault: Fault, catalog: RouterCatalog) -> None:
         raise FaultError(f"The split has not finished within {SPLIT_SECONDS:g} s; see trizone jobs.") from None
 
 
+def partitions_for(fault: Fault, table: Table, topology: Topology) -> tuple[Partition, ...]:
+    """The table's partitions, or the one with the fault's key. Raises FaultError."""
+    if fault.key is None:
+        return topology.partitions_of(table.id)
+    if table.keys.hash[0] not in fault.key:
+        raise FaultError(f"The key must include {table.keys.hash[0]!r}.")
+    key = canonical_item({name: {table.attribute_types[name]: str(value)} for name, value in fault.key.items()})
+    whole = len(key) == len(table.keys.attributes)
+    row = row_key(table.keys, table.attribute_types, key) if whole else index_partition_hash(table.keys, key)
+    return (topology.partition_for(table.id, row),)
+
+
 def _parents(fault: Fault, table: Table, topology: Topology) -> tuple[Partition, ...]:
-    parents = partitions = topology.partitions_of(table.id)
-    if fault.key is not None:
-        if table.keys.hash[0] not in fault.key:
-            raise FaultError(f"The key must include {table.keys.hash[0]!r}.")
-        key = canonical_item({name: {table.attribute_types[name]: str(value)} for name, value in fault.key.items()})
-        whole = len(key) == len(table.keys.attributes)
-        row = row_key(table.keys, table.attribute_types, key) if whole else index_partition_hash(table.keys, key)
-        parents = (topology.partition_for(table.id, row),)
-    if len(partitions) + len(parents) > split_summary(topology).partitions_per_table_max:
+    parents = partitions_for(fault, table, topology)
+    if len(topology.partitions_of(table.id)) + len(parents) > split_summary(topology).partitions_per_table_max:
         raise FaultError(f"The table {table.name} would have more partitions than partitions_per_table_max.")
     return parents
 

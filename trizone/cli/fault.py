@@ -11,7 +11,7 @@ import msgspec
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate, parse_endpoint
-from trizone.cluster.faults.model import KINDS, REQUEST_KINDS, FaultError
+from trizone.cluster.faults.model import KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.terminal import counted, print_table, printable
@@ -30,18 +30,11 @@ def _key_attribute(text: str) -> tuple[str, str]:
 
 
 _OPTIONS: dict[str, dict[str, Any]] = {
-    "table": {"metavar": "NAME", "help": "the table"},
-    "index": {"metavar": "NAME", "help": "the global secondary index"},
-    "operation": {"metavar": "NAME", "help": "only this operation, such as PutItem (default: all on items)"},
+    **{name: {"metavar": "NAME"} for name in ("table", "index", "operation", "node", "zone")},
+    **{name: {"metavar": "N", "type": int} for name in ("items", "next")},
+    **{name: {"metavar": "SECONDS", "type": float} for name in ("delay", "lag")},
     "key": {"metavar": "NAME=VALUE", "type": _key_attribute, "action": "append", "help": "only this key; repeatable"},
-    "reason": {"help": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded"},
-    "items": {"metavar": "N", "type": int, "help": "how many members of each batch (default: half)"},
-    "delay": {"metavar": "SECONDS", "type": float, "help": "how long a reply or batch is held, or a round trip takes"},
-    "lag": {"metavar": "SECONDS", "type": float, "help": "how long each write stays hidden"},
-    "node": {"metavar": "NAME", "help": "the storage node, such as us-east-1a-1"},
-    "zone": {"metavar": "NAME", "help": "the zone, such as us-east-1a"},
-    "direction": {"choices": ("both", "in", "out"), "help": "which messages stop (default: both)"},
-    "next": {"metavar": "N", "type": int, "help": "end after this many requests or batches"},
+    "direction": {"choices": ("both", "in", "out")},
 }
 
 
@@ -52,13 +45,17 @@ def add_fault_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     kinds = actions.add_parser("add", help="set a fault").add_subparsers(dest="kind", required=True, metavar="FAULT")
     for name, kind in KINDS.items():
         add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
-        for option in (*kind.required, *kind.optional):
+        either = add.add_mutually_exclusive_group(required=True) if kind.either else add
+        for option in kind.options:
             if option == "seconds":
                 end = add.add_mutually_exclusive_group()
                 end.add_argument("--seconds", type=float, default=DEFAULT_SECONDS, help="end after this time (600)")
                 end.add_argument("--forever", dest="seconds", action="store_const", const=None, help="no time limit")
             else:
-                add.add_argument(f"--{option}", required=option in kind.required, **_OPTIONS[option])
+                details: dict[str, Any] = {"help": OPTION_HELP[option], "required": option in kind.required}
+                (either if option in kind.either else add).add_argument(
+                    f"--{option}", **details | _OPTIONS.get(option, {})
+                )
         add_target(add, url=parse_endpoint)
         add.set_defaults(run=partial(_run, _add))
 
@@ -84,7 +81,7 @@ def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: 
 
 def _add(router: RouterClient, arguments: argparse.Namespace) -> None:
     kind = KINDS[arguments.kind]
-    options = {name: getattr(arguments, name) for name in (*kind.required, *kind.optional)}
+    options = {name: getattr(arguments, name) for name in kind.options}
     if pairs := options.get("key"):
         options["key"] = dict(pairs)
         if len(options["key"]) < len(pairs):

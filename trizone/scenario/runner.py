@@ -119,7 +119,7 @@ class _FaultTimeline:
     def _observe(self, now: float) -> None:
         for id_, span in list(self._active.items()):
             status = self._faults.status(id_)
-            span.ended, span.hits = now, status.hits
+            span.fault, span.ended, span.hits = status.fault, now, status.hits  # it names the node of a leader
             if not status.active:
                 del self._active[id_]
 

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.request import urlopen
@@ -13,6 +14,7 @@ import pytest
 from tests.integration.faults.programs import NO_RETRIES, create_table, ids, put
 from tests.support.launching import eventually, is_alive, running
 from trizone.__main__ import main
+from trizone.client import connect
 from trizone.faults import FaultError, Faults
 from trizone.local.data_directory import DataDirectory
 
@@ -107,6 +109,61 @@ def test_nodes_are_frozen_killed_and_restarted(data, fault):
     fault("add cut-zone --zone us-east-1b")
     put(client, table, "c")
     assert ids(client, table) == "abc"
+
+
+def leaders(data, name):
+    return Counter(each.leader for each in connect(data).status().partitions if each.table == name)
+
+
+@pytest.mark.parametrize("kind", ["kill", pytest.param("freeze", marks=pytest.mark.slow)])
+def test_the_leader_of_a_table_is_stopped_and_replaced(data, fault, kind):
+    table = create_table(client := client_of(data))
+    put(client, table, "a")
+    before = eventually(lambda: None not in (found := leaders(data, table)) and found)
+    node = fault(f"add {kind} --table {table}").partition("node=")[2].split()[0]
+    assert before[node] == max(before.values())
+    assert (processes(data)[node].pid is None) == (kind == "kill")
+    put(client, table, "b")
+    assert (ids(client, table), node in leaders(data, table)) == ("ab", False)
+
+
+@pytest.mark.slow
+def test_a_key_or_an_index_chooses_among_spread_leaders(tmp_path):
+    with running("--data", str(tmp_path), *SMALL, "--leaders", "spread") as up:
+        faults = Faults(url := up.endpoint())
+        client = boto3.client(
+            "dynamodb", "us-east-1", endpoint_url=url, aws_access_key_id="a", aws_secret_access_key="a"
+        )
+        key = [{"AttributeName": "id", "KeyType": "HASH"}]
+        client.create_table(
+            TableName="spread",
+            BillingMode="PAY_PER_REQUEST",
+            KeySchema=key,
+            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+            GlobalSecondaryIndexes=[{"IndexName": "global", "KeySchema": key, "Projection": {"ProjectionType": "ALL"}}],
+        )
+        client.get_waiter("table_exists").wait(TableName="spread", WaiterConfig={"Delay": 1})
+        eventually(lambda: len(leaders(tmp_path, "spread").keys() - {None}) == 3)
+        put(client, "spread", "a")
+        holder = eventually(
+            lambda: next((p for p in connect(tmp_path).status().partitions if p.table == "spread" and p.items), None)
+        )
+        with faults.kill(table="spread", key={"id": "a"}) as killed:
+            assert killed.node == holder.leader
+        eventually(lambda: len(leaders(tmp_path, "spread").keys() - {None}) == 3, 60)
+        before = leaders(tmp_path, "spread/global")
+        with faults.kill(table="spread", index="global") as killed:
+            assert before[killed.node] == max(before.values())
+        for options, problem in (
+            ({}, "needs a node or a table."),
+            ({"node": NODE, "table": "spread"}, "not both"),
+            ({"table": "spread", "index": "global", "key": {"id": "a"}}, "a key or an index"),
+            ({"table": "spread", "index": "other"}, "no index 'other'"),
+            ({"table": "spred"}, "no table 'spred'"),
+        ):
+            with pytest.raises(FaultError, match=problem):
+                faults.kill(**options)
+        assert faults.list() == []
 
 
 @pytest.mark.slow

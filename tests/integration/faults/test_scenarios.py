@@ -32,6 +32,16 @@ def test_a_scenario_tells_a_careful_program_from_a_naive_one(tmp_path, options, 
 
 
 @pytest.mark.slow
+def test_the_report_names_the_leader_that_was_killed(tmp_path):
+    scenario, report = tmp_path / "mine.toml", tmp_path / "report.html"
+    fault = 'kind = "kill", table = "orders", seconds = 2'
+    scenario.write_text(SCENARIO.replace('kind = "lost-reply", next = 1', fault).replace("= 2\n", "= 4\n"))
+    result = finished("scenario", "run", str(scenario), "--report", str(report), "--", *PROGRAM, timeout=100)
+    assert result.returncode == 0, result
+    assert "kill table=orders node=us-east-1" in report.read_text()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("name", shipped())
 def test_the_example_survives_each_shipped_scenario(tmp_path, name):
     result = finished("scenario", "run", name, "--report", str(tmp_path / "report.html"), "--", *PROGRAM, timeout=100)

@@ -80,6 +80,13 @@ async def take_survey(
     return Survey(region, catalog.SerializeToString(), list(from_nodes.values()), members)
 
 
+async def node_reports(transport: Transport, cluster_id: str, addresses: Collection[str]) -> list[node_pb2.Report]:
+    """The reports of the storage nodes that answer."""
+    request = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
+    answers = await _call_all(transport, addresses, "Node/Status", request)
+    return [node_pb2.Report.FromString(answer) for answer in answers.values()]
+
+
 def _newest(catalogs: Iterable[common_pb2.CatalogUpdate]) -> common_pb2.CatalogUpdate:
     return max(catalogs, key=lambda catalog: (catalog.epoch, catalog.version), default=common_pb2.CatalogUpdate())
 

@@ -66,10 +66,34 @@ class FaultKind(NamedTuple):
     summary: str
     optional: tuple[str, ...] = ()
     required: tuple[str, ...] = ()
+    either: tuple[str, ...] = ()
+    """It needs exactly one of these among the `optional` ones."""
 
+    @property
+    def options(self) -> tuple[str, ...]:
+        """All that it takes."""
+        return (*self.required, *self.optional)
+
+
+OPTION_HELP: Final[Mapping[str, str]] = {
+    "table": "the table",
+    "index": "the global secondary index",
+    "operation": "only this operation, such as PutItem (default: all on items)",
+    "key": "only this key",
+    "reason": "such as AccountLimit or TableWriteKeyRangeThroughputExceeded",
+    "items": "how many members of each batch (default: half)",
+    "delay": "how many seconds a reply or batch is held, or a round trip takes",
+    "lag": "how many seconds each write stays hidden",
+    "node": "the storage node, such as us-east-1a-1",
+    "zone": "the zone, such as us-east-1a",
+    "direction": "which messages stop (default: both)",
+    "next": "end after this many requests or batches",
+    "seconds": "end after this time",
+}
 
 _TIMED = ("seconds",)
 _REQUESTS = ("table", "operation", "key", "next", *_TIMED)
+_STOPS = {"optional": ("node", "table", "index", "key", *_TIMED), "either": ("node", "table")}
 
 KINDS: Final[Mapping[str, FaultKind]] = {
     "throttle": FaultKind("throttle requests", (*_REQUESTS, "reason", "index")),
@@ -86,8 +110,8 @@ KINDS: Final[Mapping[str, FaultKind]] = {
     "stale-index": FaultKind("make global secondary indexes lag", ("table", "index", *_TIMED), ("lag",)),
     "key-disabled": FaultKind("lock a table, or all, as a disabled KMS key does", ("table", *_TIMED)),
     "split-shards": FaultKind("split the partitions of a table, and with them its shards", ("key",), ("table",)),
-    "kill": FaultKind("kill a storage node and keep it down", _TIMED, ("node",)),
-    "freeze": FaultKind("suspend a storage node and leave its connections open", _TIMED, ("node",)),
+    "kill": FaultKind("kill a storage node, or a table's leader, and keep it down", **_STOPS),
+    "freeze": FaultKind("suspend a storage node, or a table's leader, and leave its connections open", **_STOPS),
     "restart": FaultKind("start a storage node, after killing it if it runs", (), ("node",)),
     "cut-zone": FaultKind("cut a zone off the network", ("direction", *_TIMED), ("zone",)),
     "disk-full": FaultKind("treat the disk of one storage node, or of all, as full", ("node", *_TIMED)),
@@ -99,6 +123,8 @@ REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" 
 """Those that count their hits."""
 TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
 """Their hits are batches."""
+STOP_KINDS: Final = frozenset({"kill", "freeze"})
+"""Given a table, the router adds its leader as the `node`."""
 REGION_KINDS: Final = frozenset({"lose-region", "cut-region"})
 """Those that cut a region off."""
 LINK_KINDS: Final = frozenset({"cut-region", "region-latency"})
@@ -111,12 +137,16 @@ def fault_from(fields: object) -> Fault:
         raise FaultError(f"A fault needs a kind; the kinds are {', '.join(KINDS)}.")
     check_known("fault", name, KINDS)
     kind = KINDS[name]
-    known = (*kind.required, *kind.optional)
+    known = kind.options
     given = {option for option, value in fields.items() if value is not None} - {"kind"}
     if unknown := given.difference(known):
         raise FaultError(f"The fault {name} has no option {min(unknown)!r}; its options are {', '.join(known)}.")
     if missing := set(kind.required) - given:
         raise FaultError(f"The fault {name} needs a {min(missing)}.")
+    if kind.either and len(chosen := given.intersection(kind.either)) != 1:
+        raise FaultError(f"The fault {name} needs a {' or a '.join(kind.either)}{', not both' if chosen else ''}.")
+    if name in STOP_KINDS and {"key", "index"} <= given:
+        raise FaultError(f"The fault {name} takes a key or an index, not both.")
     if (narrower := given & {"key", "index"}) and "table" not in given:
         raise FaultError(f"The option {min(narrower)} needs a table.")
     try:
