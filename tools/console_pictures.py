@@ -21,13 +21,13 @@ from trizone.console.model import forms
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 
-IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280"}
+IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280", "faults-light-1280"}
 
 
 def create_tables(client: RouterClient) -> None:
     """Three tables, of which `orders` is throttled."""
     for name in ("carts", "orders", "products"):
-        request = forms.create_table().build(name, "NEW_AND_OLD_IMAGES", "PK", "S", "SK", "S").request
+        request = forms.new_table(name, "NEW_AND_OLD_IMAGES", "PK", "S", "SK", "S").request
         if name == "orders":
             units = {"ReadCapacityUnits": 40, "WriteCapacityUnits": 15}
             request |= {"BillingMode": "PROVISIONED", "ProvisionedThroughput": units}
@@ -51,10 +51,10 @@ def send_traffic(client: RouterClient) -> None:
 
 
 def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> None:
-    """Each page in both themes and both widths, or only the pictures of the docs."""
+    """Each page in both themes and three widths, or only the pictures of the docs."""
 
     def capture(name: str) -> None:
-        for width in (400, 1280):
+        for width in (400, 800, 1280):
             for theme in ("dark", "light"):
                 if everything or f"{name}-{theme}-{width}" in IN_DOCS:
                     page.set_viewport_size({"width": width, "height": 800})
@@ -72,6 +72,19 @@ def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> No
     capture("editor")
     visit(page, f"{url}/tables")
     capture("tables")
+    page.get_by_role("button", name="Create table").click()
+    page.get_by_role("button", name="Add global index").click()
+    capture("create")
+    visit(page, f"{url}/backups")
+    capture("all-backups")
+    visit(page, f"{url}/faults")
+    page.get_by_role("button", name="conflict", exact=True).click()
+    page.get_by_label("Table", exact=True).fill("orders")
+    page.get_by_role("button", name="Add conflict").click()
+    page.get_by_text("TransactionConflictException").nth(3).wait_for()
+    capture("faults")
+    page.get_by_role("button", name="Clear all").click()
+    page.get_by_text("No fault is set.").wait_for()
     visit(page, url)
     page.get_by_role("button", name="Kill").first.click()
     page.get_by_role("status").get_by_text("degraded").wait_for()

@@ -61,7 +61,7 @@ class RouterClient:
 
     def call(self, operation: str, **request: Any) -> dict[str, Any]:
         """The API's decoded response."""
-        return dict(orjson.loads(self.send(operation, request)))
+        return dict(orjson.loads(self.send(operation, request) or b"{}"))  # TagResource answers with no body
 
     def listed(self, operation: str, member: str, cursor: str, **request: Any) -> Iterator[Any]:
         """The elements of `member` in all pages. `cursor` is the end of the name LastEvaluated…."""

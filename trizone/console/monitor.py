@@ -10,6 +10,8 @@ from trizone.cli.fault import DEFAULT_SECONDS
 from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
 from trizone.cluster.faults.model import FaultStatus
+from trizone.cluster.wire.common_pb2 import CatalogUpdate
+from trizone.console.model.capacity_view import TableThrottling
 from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes
 from trizone.errors import ClientError
 
@@ -19,6 +21,7 @@ QUICK_PARTITIONS_MAX: Final = 300
 """With more, healthy nodes may miss the quick survey and would have to report twice."""
 FAULTS_ANSWER_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
+CATALOG_S: Final = 3.0
 UNWATCHED_S: Final = 30.0
 """The changes in a longer gap between surveys are no events, because their times are unknown."""
 
@@ -34,6 +37,7 @@ class ClusterMonitor:
         self._taken_at = 0.0
         self._quick_surveys = 0
         self._outdated = False
+        self._catalog: tuple[float, CatalogUpdate] | None = None
 
     def picture(self) -> ClusterPicture:
         """A recent picture. Blocks, and raises ClientError."""
@@ -56,7 +60,18 @@ class ClusterMonitor:
 
     def invalidate(self) -> None:
         """Make the next picture a new one."""
-        self._outdated = True
+        self._outdated, self._catalog = True, None
+
+    def throttling(self, table: str) -> TableThrottling:
+        """The table's recent limits. Blocks, and raises ClientError and ValueError."""
+        known = self._catalog
+        if known is None or time.monotonic() - known[0] > CATALOG_S or all(t.name != table for t in known[1].tables):
+            self._catalog = known = time.monotonic(), CatalogUpdate.FromString(self._client.survey(QUICK_PATH).catalog)
+        return TableThrottling.of(known[1], table)
+
+    def faults(self) -> list[FaultStatus]:
+        """The active faults. Blocks, and raises ClientError."""
+        return self._client.router.faults("GET", timeout_s=FAULTS_ANSWER_S)
 
     def _survey(self, old: ClusterPicture | None) -> ClusterPicture:
         """A frozen node delays a full survey by seconds. The quick one counts if no other node misses it."""
@@ -75,7 +90,7 @@ class ClusterMonitor:
 
     def _active_faults(self) -> list[FaultStatus] | None:
         try:
-            return self._client.router.faults("GET", timeout_s=FAULTS_ANSWER_S)
+            return self.faults()
         except ClientError:
             return None
 

@@ -14,7 +14,7 @@ from trizone.client.mappings import MappingClient
 from trizone.client.replicators import links_through
 from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
-from trizone.cluster.monitoring import hot_keys
+from trizone.cluster.monitoring import hot_keys, request_feed
 from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
 from trizone.console.model.table_view import TableDetails, create_request, with_regions
 from trizone.console.monitor import ClusterMonitor
@@ -36,39 +36,39 @@ class ConsoleSession:
         self.options = ClientOptions(str(endpoint), region, any(credentials), bundle and os.path.abspath(bundle))
         self.variables = {"AWS_REGION": region} | dict(zip(CREDENTIAL_VARIABLES, credentials, strict=True))
         self.monitor = ClusterMonitor(ClusterClient(endpoint, self.variables))
-        self._client = RouterClient(endpoint, self.variables, interactive=True)
-        self.mappings = MappingClient(self._client)
+        self.router = RouterClient(endpoint, self.variables, interactive=True)
+        self.mappings = MappingClient(self.router)
 
     def close(self) -> None:
         """Forget the credentials, so that pages that are still open lose their access."""
         self.variables.update(dict.fromkeys(CREDENTIAL_VARIABLES, ""))
-        self._client.close()
+        self.router.close()
 
     def send(self, action: ApiAction) -> Json:
         """The response. Raises ApiError."""
-        return self._client.call(action.operation, **action.request)
+        return self.router.call(action.operation, **action.request)
 
     def refusal(self) -> str:
         """Why the cluster does not accept the credentials; empty if it does, or is down."""
         try:
-            self._client.call("DescribeEndpoints")
+            self.router.call("DescribeEndpoints")
         except ApiError as error:
             return error.message if error.type in _REFUSALS else ""
         return ""
 
     def table_names(self) -> list[str]:
         """Raises ApiError."""
-        return list(self._client.listed("ListTables", "TableNames", "TableName"))
+        return list(self.router.listed("ListTables", "TableNames", "TableName"))
 
     def backups(self, table: str) -> list[Json]:
         """The backups of one table or of all, newest first. Raises ApiError."""
         request = {"BackupType": "ALL"} | ({"TableName": table} if table else {})
-        found = self._client.listed("ListBackups", "BackupSummaries", "BackupArn", **request)
+        found = self.router.listed("ListBackups", "BackupSummaries", "BackupArn", **request)
         return sorted(found, key=lambda each: -each["BackupCreationDateTime"])
 
     def details(self, name: str) -> TableDetails:
         """Raises ApiError."""
-        described = self._client.call("DescribeTable", TableName=name)["Table"]
+        described = self.router.call("DescribeTable", TableName=name)["Table"]
         ttl = self._optional("DescribeTimeToLive", TableName=name)
         tags = self._optional("ListTagsOfResource", ResourceArn=described["TableArn"])
         backups = self._optional("DescribeContinuousBackups", TableName=name).get("ContinuousBackupsDescription", {})
@@ -83,12 +83,22 @@ class ConsoleSession:
 
     def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:
         """Of the table and its global indexes. Raises ClientError."""
-        return self._client.hot_keys(name)
+        return self.router.hot_keys(name)
+
+    def requests(self, cursors: str) -> request_feed.FeedPage:
+        """The requests that a router has answered since. Raises ClientError."""
+        return self.router.ask(request_feed.FeedPage, "GET", request_feed.PATH + cursors)
+
+    def other_regions(self) -> list[str]:
+        """Empty if there are none, or this user may not ask the replicators."""
+        with contextlib.suppress(ClientError):
+            return [peer.region for reply in links_through(self.router).values() if reply for peer in reply.peers]
+        return []
 
     def _journal(self, name: str) -> str:
         """The health of a strong table; empty if this user may not ask the replicators."""
         try:
-            (reply,) = links_through(self._client).values()
+            (reply,) = links_through(self.router).values()
         except ClientError:
             return ""
         journal = next((each for each in (reply.journals if reply else ()) if each.table == name), None)
@@ -101,5 +111,5 @@ class ConsoleSession:
     def _optional(self, operation: str, **request: str) -> Json:
         """Empty if a policy denies it, or the table is not active yet."""
         with contextlib.suppress(ApiError):
-            return self._client.call(operation, **request)
+            return self.router.call(operation, **request)
         return {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +14,7 @@ import orjson
 from trizone.client.router_client import RouterClient
 from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.paging import all_items
+from trizone.console.model.snippets import with_endpoint
 from trizone.console.session import ConsoleSession
 from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
 
@@ -57,19 +58,21 @@ class SearchExport:
         self._client.close()
 
 
-def import_words(table: str, file_name: str, encoding: str, numbers: str) -> list[str]:
+def import_words(file_name: str, options: Mapping[str, str], numbers: str, *, append: bool) -> list[str]:
     """The arguments of `trizone` that import a file. `numbers` names columns, separated by commas."""
-    options = [f"--number={name.strip()}" for name in numbers.split(",") if name.strip()]
-    options += [f"--encoding={encoding.strip()}"] if encoding.strip() else []
-    return ["table", "import", f"./{file_name}", f"--name={table}", "--append", *options]
+    words = [f"--{option}={value.strip()}" for option, value in options.items() if value.strip()]
+    words += [f"--number={name.strip()}" for name in numbers.split(",") if name.strip()]
+    return ["table", "import", f"./{file_name}", *words, *(["--append"] if append else [])]
 
 
-async def run_import(session: ConsoleSession, folder: Path, words: Sequence[str]) -> tuple[bool, str]:
-    """Run the command that the dialog shows. Returns whether every row was imported, and the report."""
+async def run_command(
+    session: ConsoleSession, folder: Path, words: Sequence[str], variables: Mapping[str, str]
+) -> tuple[bool, str]:
+    """Run the command that a dialog shows. Returns whether it succeeded, and its report."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", "trizone", *words, "--endpoint", str(session.endpoint)),
+        *(sys.executable, "-P", "-m", "trizone", *with_endpoint(words, str(session.endpoint))),
         cwd=folder,
-        env={**os.environ, **session.variables, "AWS_CA_BUNDLE": session.options.ca_bundle},
+        env={**os.environ, **variables, "AWS_CA_BUNDLE": session.options.ca_bundle},
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,

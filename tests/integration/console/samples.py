@@ -27,7 +27,7 @@ def key(pk, sk=0):
 
 
 def new_table(api, name, items=(), view=""):
-    action = forms.create_table().build(name, view, "pk", "S", "sk", "N")
+    action = forms.new_table(name, view, "pk", "S", "sk", "N")
     create_table(api, name, Schema(action.request))
     for at in range(0, len(items), 25):
         api.call(

@@ -296,7 +296,7 @@ def test_every_page_fits_a_phone_and_keeps_the_theme(page, url, api):
     press(page, "Theme")
     expect(page.locator(".body--dark")).to_have_count(1)
     tabs = [f"/tables/{name}/{tab}" for tab in ("items", "overview", "capacity", "stream", "triggers", "backups")]
-    for path in ("/", "/tables", "/backups", *tabs, "/tables/<img src=x onerror=window.ran=1>"):
+    for path in ("/", "/tables", "/faults", "/backups", *tabs, "/tables/<img src=x onerror=window.ran=1>"):
         visit(page, url + path)
         expect(page.locator(".body--dark")).to_have_count(1)
         assert page.evaluate("document.documentElement.scrollWidth") <= 400, path

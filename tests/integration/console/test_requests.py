@@ -109,7 +109,7 @@ def test_the_stream_is_followed_through_a_split_and_a_backlog(session, api, clus
 def test_used_and_throttled_capacity_are_reported():
     with Cluster(settings={"throttling": "dynamodb"}) as cluster:
         session = ConsoleSession(parse_endpoint(cluster.endpoint), "us-east-1")
-        request = forms.create_table().build("small", "", "pk", "S", "", "S").request
+        request = forms.new_table("small", "", "pk", "S", "", "S").request
         units = {"ReadCapacityUnits": 1, "WriteCapacityUnits": 1}
         cluster.client().create_table(**request | {"BillingMode": "PROVISIONED", "ProvisionedThroughput": units})
 
@@ -124,11 +124,11 @@ def test_used_and_throttled_capacity_are_reported():
 
 def described(session, api, name):
     """A table with every part of a schema, as the console reads it. It is renamed, so that it can be created again."""
-    table = forms.create_table().build(name, "NEW_IMAGE", "pk", "S", "sk", "N").result
+    table = forms.new_table(name, "NEW_IMAGE", "pk", "S", "sk", "N").result
     units = {"BillingMode": "PROVISIONED", "ProvisionedThroughput": {"ReadCapacityUnits": 5, "WriteCapacityUnits": 7}}
     table = (
         forms.create_index(replace(table, request=table.request | units))
-        .build("global", "ALL", QUOTES, "S", "", "S")
+        .build("global", "ALL", QUOTES, "S", "", "S", "5", "7", "")
         .result
     )
     local = {

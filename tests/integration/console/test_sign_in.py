@@ -54,6 +54,18 @@ def test_a_user_signs_in_and_has_only_their_own_rights(page, addresses):
 
 
 @pytest.mark.slow
+def test_a_user_who_is_no_admin_gets_no_faults_and_no_cluster_backups(page, addresses):
+    visit(page, f"{addresses[1]}/faults")
+    fill(page, "Access key ID", READER)
+    fill(page, "Secret access key", SECRET)
+    press(page, "Sign in")
+    expect(page.get_by_role("alert")).to_contain_text("Only admins")
+    visit(page, f"{addresses[1]}/backups")
+    expect(page.get_by_text("Only admins see and create cluster backups.")).to_be_visible()
+    expect(page.get_by_role("button", name="Back up the cluster")).to_be_disabled()
+
+
+@pytest.mark.slow
 def test_only_the_printed_link_uses_the_credentials_of_the_environment(page, addresses, tmp_path):
     environment = os.environ | {"AWS_ACCESS_KEY_ID": ADMIN, "AWS_SECRET_ACCESS_KEY": SECRET}
     environment["AWS_EC2_METADATA_DISABLED"] = "true"

@@ -20,15 +20,22 @@ def section(page, name):
     return page.get_by_role("region", name=name, exact=True)
 
 
-def submit(page, title, fields=(), opener=None):
+def submit(page, title, fields=(), opener=None, code="aws dynamodb"):
     """Open a dialog, fill it in, and wait for its success."""
     press(page, opener or title)
+    finish(page, title, fields, code)
+
+
+def finish(page, title, fields=(), code="aws dynamodb"):
+    """The same for an open dialog. Returns its equivalent code."""
     dialog = page.get_by_role("dialog")
     for label, value in dict(fields).items():
         fill(dialog, label, value)
-    expect(dialog.locator("pre")).to_contain_text("aws dynamodb")
+    expect(dialog.locator("pre")).to_contain_text(code)
+    shown = dialog.locator("pre").text_content()
     press(dialog, title)
     expect(dialog).to_have_count(0)
+    return shown
 
 
 def write_item(page, text):
@@ -45,8 +52,10 @@ def tab_to(page, target):
     raise AssertionError(f"Tab does not reach {target}")
 
 
-def upload(page, path):
-    press(page, "Import")
+def upload(page, path, opener="Import", fields=()):
+    press(page, opener)
+    for label, value in dict(fields).items():
+        fill(page, label, value)
     with page.expect_file_chooser() as chooser:
         press(page, "Choose a file")
     chooser.value.set_files(path)

@@ -1,9 +1,13 @@
-"""An action is one API request. The console sends it, and prints its equivalents from the same object."""
+"""An action is one API request or command. The console sends it, and prints its equivalents from the same object."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Any, TypeAlias
+
+from trizone.cluster.faults.messages import ClearFaults
+from trizone.cluster.faults.model import Fault
+from trizone.router.admin.commands import AdminCommand
 
 Json: TypeAlias = dict[str, Any]
 
@@ -55,6 +59,17 @@ class ApiAction:
     operation: str
     request: Json
     result: TableDefinition | None = None
+
+
+@dataclass(frozen=True)
+class CommandAction:
+    """The arguments of `trizone`, and what a router gets in their place. Without a `request`, the command runs."""
+
+    words: tuple[str, ...]
+    request: Fault | ClearFaults | AdminCommand[Any] | None = None
+
+
+Action: TypeAlias = ApiAction | CommandAction
 
 
 @dataclass(frozen=True)

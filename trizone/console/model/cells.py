@@ -12,7 +12,17 @@ from trizone.cluster.catalog.splits import DELETED_MARK
 
 UNKNOWN: Final = "–"
 _GOOD: Final = {"ok", "on", "up", "active", "available", "completed", "enabled", "insert", "leader", "follower"}
-_BAD: Final = {"no leader", "no majority", "killed", "down", "failed", "failing", "enable_failed", "remove"}
+_BAD: Final = {
+    "no leader",
+    "no majority",
+    "killed",
+    "down",
+    "failed",
+    "failing",
+    "creation_failed",
+    "enable_failed",
+    "remove",
+}
 _BAD_KEY: Final = {"locked", "inaccessible_encryption_credentials"}
 
 

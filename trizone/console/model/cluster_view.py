@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from trizone.client.status_model import PartitionStatus, Status, health_of
+from trizone.cluster.catalog.splits import DELETED_MARK
 from trizone.cluster.faults.model import FaultStatus
 from trizone.console.model.cells import (
     UNKNOWN,
@@ -28,16 +29,18 @@ REFRESH_S: Final = 0.5
 REFRESH_PER_PARTITION_S: Final = 0.005
 BUSY_UNITS: Final = 100
 CHIPS_MAX: Final = 32
+COLOURS: Final = 8
+"""console.css has this many colours for tables."""
 _STOPPED: Final = {"kill": "killed", "freeze": "frozen"}
 
 
 class ReplicaChip(NamedTuple):
-    """`role` is leader, follower, joining or absent. The partitions of a table share a `hue`."""
+    """`role` is leader, follower, joining or absent. The partitions of a table share a `colour`."""
 
     partition: int
     table: str
     role: str
-    hue: int
+    colour: int
 
 
 class NodeSummary(NamedTuple):
@@ -67,13 +70,14 @@ class ClusterPicture:
             for replica in partition.replicas:
                 hosted[replica.node].append((partition, replica.role))
         stopped, nodes = stopped_nodes(self.faults), {}
-        # Steps of the golden ratio keep neighbouring tables apart in colour. Red is left for failures.
-        hues = {table.name: 70 + (210 + 161 * number) % 260 for number, table in enumerate(self.status.tables)}
+        colours = {table.name: number % COLOURS for number, table in enumerate(self.status.tables)}
         for process in (each for each in self.status.processes if each.role == "storagenode"):
             name, own = process.name, hosted[process.name]
             led = [each for each, _ in own if each.leader == name]
             chips = tuple(
-                ReplicaChip(each.partition, each.table, _role(role, each.leader == name), hues.get(each.base_table, 0))
+                ReplicaChip(
+                    each.partition, each.table, _role(role, each.leader == name), colours.get(each.base_table, 0)
+                )
                 for each, role in own[:CHIPS_MAX]
             )
             state = stopped.get(name, "down" if process.address in self.status.silent else "up")
@@ -99,6 +103,12 @@ class ClusterPicture:
         """What to try next."""
         if not self.status.tables:
             return "Create a table under Tables, and its partitions appear here."
+        leaders = {each.leader for each in self.status.partitions}
+        if len(leaders) == 1 < len(self.status.partitions) and self.health == "ok":
+            return (
+                f"The leaders are gathered on {leaders.pop()}, so only its loss causes a failover. "
+                "trizone up --leaders spread shares them out."
+            )
         return "Faults are not available." if self.faults is None else "Kill a leader and watch another take over."
 
     @cached_property
@@ -113,6 +123,19 @@ class ClusterPicture:
         if self.health != "ok" or not self.busy:
             return REFRESH_S
         return max(REFRESH_S, REFRESH_PER_PARTITION_S * len(self.status.partitions))
+
+    def names(self) -> dict[str, list[str]]:
+        """What the options of faults may name."""
+        return {
+            "table": [each.name for each in self.status.tables],
+            "index": sorted({name.partition("/")[2] for name in self.splittable()} - {""}),
+            "node": list(self.nodes),
+            "zone": sorted({node.zone for node in self.nodes.values()}),
+        }
+
+    def splittable(self) -> list[str]:
+        """The users' tables, and their global indexes as TABLE/INDEX."""
+        return sorted({each.table for each in self.status.partitions if _may_split(each)})
 
     def totals(self) -> dict[str, str]:
         """The figures at the top."""
@@ -133,7 +156,7 @@ class ClusterPicture:
         return sorted(found, key=lambda each: (bool(each.leader), each.state == "ok", not each.table))
 
     def partition_row(self, each: PartitionStatus) -> Cells:
-        """Table, id, state, leader, followers, items, size, read and write units."""
+        """Table, id, state, leader, followers, items, size, read and write units, and a button that splits it."""
         state = health_of(each, self.status)
         others = (replica for replica in each.replicas if replica.node != each.leader and replica.role != "unknown")
         return [
@@ -142,6 +165,7 @@ class ClusterPicture:
             *(each.leader or UNKNOWN, ", ".join(replica.node for replica in others)),
             *(count_text(each.items), size_text(each.size_bytes)),
             *(rate_text(each.read_units), rate_text(each.write_units)),
+            GridCell("Split", action=f"{each.partition} {each.table}") if _may_split(each) else "",
         ]
 
     def work_rows(self) -> Iterator[Cells]:
@@ -158,7 +182,7 @@ class ClusterPicture:
             left = (
                 "until cleared" if fault.seconds_left is None else f"ends within {fault.seconds_left // 60 + 1:g} min"
             )
-            yield [badge("fault"), str(fault.fault), left]
+            yield [badge("fault"), GridCell(str(fault.fault), "wrapped"), left]
 
     def _is_up(self, node: str) -> bool:
         return node in self.nodes and self.nodes[node].state == "up"
@@ -210,6 +234,10 @@ def events_between(old: ClusterPicture, new: ClusterPicture) -> Iterator[str]:
     for id_, job in new.status.jobs.items():
         if old.status.has_catalog and not job.running and (id_ not in old.status.jobs or old.status.jobs[id_].running):
             yield f"{job.kind.capitalize()} {job.state.lower()}: {job.subject}"
+
+
+def _may_split(partition: PartitionStatus) -> bool:
+    return bool(partition.table) and not partition.table.endswith(DELETED_MARK)
 
 
 def _role(reported: str, leads: bool) -> str:

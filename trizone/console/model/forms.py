@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
-from trizone.console.model.actions import ApiAction, Json, TableDefinition
+from trizone.console.model.actions import Action, ApiAction, Json, TableDefinition
 from trizone.console.model.values import TYPES
 
 VIEWS: Final = {
@@ -16,6 +17,10 @@ VIEWS: Final = {
     "OLD_IMAGE": "Old image",
     "KEYS_ONLY": "Keys only",
 }
+ON_DEMAND: Final = "PAY_PER_REQUEST"
+PROVISIONED: Final = "PROVISIONED"
+LOCAL_INDEXES_MAX: Final = 5
+GLOBAL_INDEXES_MAX: Final = 20
 
 
 @dataclass(frozen=True)
@@ -26,17 +31,36 @@ class FormField:
     default: str = ""
     choices: Mapping[str, str] | None = None
     required: bool = False
+    hint: str = ""
+    suggestions: Sequence[str] = ()
+    when: tuple[str, str] | None = None
+    """Another field's label and value. With any other value, this field is hidden and counts as empty."""
+    is_wide: bool = False
+
+
+@dataclass(frozen=True)
+class FieldGroup:
+    """Fields that the user adds up to `most` times."""
+
+    noun: str
+    fields: Sequence[FormField]
+    most: int
 
 
 @dataclass(frozen=True)
 class ActionForm:
-    """`build` takes the fields' values in order, and may raise ValueError. The user must type `confirmation`."""
+    """`build` takes the fields' values in order, then each group's list of values, and may raise ValueError.
+
+    A `warning` marks the action as destructive. The user must type `confirmation`.
+    """
 
     title: str
-    build: Callable[..., ApiAction]
+    build: Callable[..., Action]
     fields: Sequence[FormField] = ()
     warning: str = ""
     confirmation: str = ""
+    groups: Sequence[FieldGroup] = ()
+    note: str = ""
 
 
 _KEY_FIELDS: Final = (
@@ -45,20 +69,74 @@ _KEY_FIELDS: Final = (
     FormField("Sort key (optional)"),
     FormField("Sort key type", "S", TYPES),
 )
+_INDEX_FIELDS: Final = (
+    FormField("Index name", required=True),
+    FormField("Projection", "ALL", {"ALL": "All attributes", "KEYS_ONLY": "Keys only", "INCLUDE": "Keys and more"}),
+)
+_INCLUDED: Final = FormField("Other attributes (a, b)", required=True, when=("Projection", "INCLUDE"))
 _NEW_NAME: Final = FormField("Name of the new table", required=True)
 
 
+def capacity_fields(owner: Json) -> tuple[FormField, ...]:
+    """The mode, and the read and write units, filled in from a table's or an index's request."""
+    units, modes = owner.get("ProvisionedThroughput", {}), {ON_DEMAND: "On demand", PROVISIONED: "Provisioned"}
+    figures = {f"{way} units": str(units.get(f"{way}CapacityUnits", 5)) for way in ("Read", "Write")}
+    return (
+        FormField("Capacity", PROVISIONED if units else ON_DEMAND, modes, is_wide=True),
+        *(FormField(label, each, required=True, when=("Capacity", PROVISIONED)) for label, each in figures.items()),
+    )
+
+
+def provisioned_units(read: str, write: str) -> Json:
+    """Raises ValueError."""
+    return {
+        "ReadCapacityUnits": whole_number("Read units", read),
+        "WriteCapacityUnits": whole_number("Write units", write),
+    }
+
+
+def whole_number(label: str, text: str) -> int:
+    """Raises ValueError."""
+    if not re.fullmatch(r"0*[1-9][0-9]{0,17}", text.strip()):
+        raise ValueError(f"{label} must be a whole number above 0, without separators")
+    return int(text)
+
+
 def create_table() -> ActionForm:
-    """An on-demand table."""
+    """A table with its indexes."""
+    local = (*_INDEX_FIELDS, FormField("Sort key", required=True), _KEY_FIELDS[3], _INCLUDED)
+    global_ = (*_INDEX_FIELDS, *_KEY_FIELDS, *capacity_fields({})[1:], _INCLUDED)
+    groups = (
+        FieldGroup("local index", local, LOCAL_INDEXES_MAX),
+        FieldGroup("global index", global_, GLOBAL_INDEXES_MAX),
+    )
+    named = FormField("Table name", required=True), FormField("Stream", "", {"": "Off"} | VIEWS)
+    return ActionForm("Create table", new_table, (*named, *_KEY_FIELDS, *capacity_fields({})), groups=groups)
 
-    def build(name: str, view: str, *key: str) -> ApiAction:
-        schema, types = _key(*key)
-        request: Json = {"TableName": name.strip(), "BillingMode": "PAY_PER_REQUEST", "KeySchema": schema}
-        request |= {"AttributeDefinitions": _definitions(types)} | (_stream(view) if view else {})
-        return ApiAction("CreateTable", request, TableDefinition(request))
 
-    fields = (FormField("Table name", required=True), FormField("Stream", "", {"": "Off"} | VIEWS), *_KEY_FIELDS)
-    return ActionForm("Create table", build, fields)
+def new_table(name: str, view: str, *values: Any) -> ApiAction:
+    """The request of `create_table`. The values after the keys may be left out."""
+    key, (mode, read, write, local, global_) = values[:4], values[4:] or (ON_DEMAND, "", "", (), ())
+    types: dict[str, str] = {}
+    request: Json = {"TableName": name.strip(), "BillingMode": mode, "KeySchema": _key(types, *key)}
+    indexes = {
+        "LocalSecondaryIndexes": [_index(types, *each[:2], *key[:2], *each[2:4], "", "", each[4]) for each in local],
+        "GlobalSecondaryIndexes": [_index(types, *each) for each in global_],
+    }
+    request |= {"AttributeDefinitions": _definitions(types)} | (stream_on(view) if view else {})
+    request |= {"ProvisionedThroughput": provisioned_units(read, write)} if mode == PROVISIONED else {}
+    request |= {member: each for member, each in indexes.items() if each}
+    return ApiAction("CreateTable", request, TableDefinition(request))
+
+
+def _index(types: dict[str, str], name: str, projection: str, *values: str) -> Json:
+    """`values` are the four of the key, the read and write units, and the included attributes."""
+    *key, read, write, included = values
+    index: Json = {"IndexName": name.strip(), "KeySchema": _key(types, *key)}
+    index["Projection"] = {"ProjectionType": projection}
+    if projection == "INCLUDE":
+        index["Projection"]["NonKeyAttributes"] = [each.strip() for each in included.split(",") if each.strip()]
+    return index | ({"ProvisionedThroughput": provisioned_units(read, write)} if read or write else {})
 
 
 def delete_table(table: TableDefinition) -> ActionForm:
@@ -68,19 +146,19 @@ def delete_table(table: TableDefinition) -> ActionForm:
 
 
 def create_index(table: TableDefinition) -> ActionForm:
-    """A global index, with the table's capacity if that is provisioned."""
+    """A global index. It has units if the table has."""
+    mode, *units = capacity_fields(table.request)
+    units = [replace(each, when=None) for each in units] if mode.default == PROVISIONED else []
 
-    def build(name: str, projection: str, *key: str) -> ApiAction:
-        schema, types = _key(*key)
-        index: Json = {"IndexName": name.strip(), "KeySchema": schema, "Projection": {"ProjectionType": projection}}
-        if units := table.request.get("ProvisionedThroughput"):
-            index["ProvisionedThroughput"] = units
-        defined: Json = {"AttributeDefinitions": _definitions(table.types | types)}
+    def build(*values: str) -> ApiAction:
+        types = table.types
+        index = _index(types, *values[:-1], *(() if units else ("", "")), values[-1])
+        defined: Json = {"AttributeDefinitions": _definitions(types)}
         after = defined | {"GlobalSecondaryIndexes": [*table.global_indexes, index]}
-        return _update(table, defined | {"GlobalSecondaryIndexUpdates": [{"Create": index}]}, after)
+        return update_table(table, defined | {"GlobalSecondaryIndexUpdates": [{"Create": index}]}, after)
 
-    projection = FormField("Projection", "ALL", {"ALL": "All attributes", "KEYS_ONLY": "Keys only"})
-    return ActionForm("Create index", build, (FormField("Index name", required=True), projection, *_KEY_FIELDS))
+    note = "This is a global index. A local one can only be created with its table."
+    return ActionForm("Create index", build, (*_INDEX_FIELDS, *_KEY_FIELDS, *units, _INCLUDED), note=note)
 
 
 def delete_index(table: TableDefinition, name: str) -> ActionForm:
@@ -88,17 +166,17 @@ def delete_index(table: TableDefinition, name: str) -> ActionForm:
     types = {key: kind for index in ("", *table.indexes) if index != name for key, kind in table.key(index).items()}
     kept = [each for each in table.global_indexes if each["IndexName"] != name]
     after = {"GlobalSecondaryIndexes": kept, "AttributeDefinitions": _definitions(types)}
-    action = _update(table, {"GlobalSecondaryIndexUpdates": [{"Delete": {"IndexName": name}}]}, after)
+    action = update_table(table, {"GlobalSecondaryIndexUpdates": [{"Delete": {"IndexName": name}}]}, after)
     return ActionForm("Delete index", lambda: action, warning=f"Queries of {name} will fail.")
 
 
 def switch_stream(table: TableDefinition) -> ActionForm:
     """Turns the stream on if it is off, and off if it is on."""
     if "StreamSpecification" in table.request:
-        action = _update(table, {"StreamSpecification": {"StreamEnabled": False}}, {"StreamSpecification": None})
+        action = update_table(table, {"StreamSpecification": {"StreamEnabled": False}}, {"StreamSpecification": None})
         return ActionForm("Turn off stream", lambda: action, warning="Its consumers get no further records.")
     fields = [FormField("Records hold", "NEW_AND_OLD_IMAGES", VIEWS)]
-    return ActionForm("Turn on stream", lambda view: _update(table, _stream(view), _stream(view)), fields)
+    return ActionForm("Turn on stream", lambda view: update_table(table, stream_on(view), stream_on(view)), fields)
 
 
 def switch_ttl(table: TableDefinition) -> ActionForm:
@@ -168,20 +246,25 @@ def _unix_time(text: str) -> float:
     return time.replace(tzinfo=time.tzinfo or UTC).timestamp()
 
 
-def _update(table: TableDefinition, members: Json, after: Json) -> ApiAction:
+def update_table(table: TableDefinition, members: Json, after: Json) -> ApiAction:
+    """An UpdateTable with these members. `after` has the changes of the definition, where empty values remove."""
     request = {name: value for name, value in (table.request | after).items() if value}
     return ApiAction("UpdateTable", {"TableName": table.name} | members, replace(table, request=request))
 
 
-def _key(partition: str, partition_type: str, sort: str, sort_type: str) -> tuple[list[Json], dict[str, str]]:
+def _key(types: dict[str, str], partition: str, partition_type: str, sort: str, sort_type: str) -> list[Json]:
+    """A key schema. It adds its attributes to `types`."""
     parts = [(partition, "HASH", partition_type), (sort, "RANGE", sort_type)][: 2 if sort else 1]
-    schema = [{"AttributeName": name, "KeyType": role} for name, role, _ in parts]
-    return schema, {name: kind for name, _, kind in parts}
+    for name, _, kind in parts:
+        if types.setdefault(name, kind) != kind:
+            raise ValueError(f"The attribute {name} has the type {TYPES[types[name]]} in another key")
+    return [{"AttributeName": name, "KeyType": role} for name, role, _ in parts]
 
 
 def _definitions(types: Mapping[str, str]) -> list[Json]:
     return [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
 
 
-def _stream(view: str) -> Json:
+def stream_on(view: str) -> Json:
+    """The member that turns a stream on."""
     return {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": view}}

@@ -89,6 +89,13 @@ def search(
     return ApiAction("Query" if keys else "Scan", request | ({"ScanIndexForward": False} if descending else {}))
 
 
+def scan_keys(table: TableDefinition) -> ApiAction:
+    """Reads the keys of all items."""
+    aliases = _Aliases()
+    members = aliases.members(ProjectionExpression=", ".join(aliases.fill("{}", name) for name in table.key()))
+    return ApiAction("Scan", {"TableName": table.name, "ConsistentRead": True} | members)
+
+
 def is_read(action: ApiAction) -> bool:
     """Whether a search may be repeated: a PartiQL statement may write."""
     statement = action.request.get("Statement", "SELECT")

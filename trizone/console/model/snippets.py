@@ -6,7 +6,7 @@ import base64
 import json
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from trizone.client.router_client import STREAM_OPERATIONS
@@ -30,8 +30,13 @@ def trizone_command(options: ClientOptions, program: str, *words: str) -> str:
     """A command for an action that AWS's tools do not have. `program` is quoted already."""
     variables = {"AWS_REGION": options.region if options.signed else "", "AWS_CA_BUNDLE": options.ca_bundle}
     prefix = "".join(f"{name}={shlex.quote(value)} " for name, value in variables.items() if value)
+    return f"{prefix}{program} {shlex.join(with_endpoint(words, options.endpoint))}"
+
+
+def with_endpoint(words: Sequence[str], endpoint: str) -> list[str]:
+    """The arguments of `trizone` with the option that names the cluster."""
     end = words.index("--") if "--" in words else len(words)
-    return f"{prefix}{program} {shlex.join([*words[:end], '--endpoint', options.endpoint, *words[end:]])}"
+    return [*words[:end], "--endpoint", endpoint, *words[end:]]
 
 
 def _cli(action: ApiAction, options: ClientOptions) -> str:
@@ -59,20 +64,32 @@ def _option(member: str, value: object) -> str:
     return f"--{name}{'=' if text.startswith('-') else ' '}{shlex.quote(text)}"
 
 
+def emptying_program(scan: ApiAction, options: ClientOptions) -> dict[str, str]:
+    """The code that deletes each key that `scan` returns."""
+    return {
+        "boto3": f"{_boto3_client(scan, options)}"
+        f"pages = client.get_paginator('scan').paginate(\n{_arguments(scan.request)})\n"
+        "for page in pages:\n    for key in page['Items']:\n"
+        f"        client.delete_item(TableName={scan.request['TableName']!r}, Key=key)"
+    }
+
+
 def _boto3(action: ApiAction, options: ClientOptions) -> str:
+    call = f"client.{_words(action.operation, '_')}(\n{_arguments(_with_bytes(action.request))})"
+    return f"{_boto3_client(action, options)}response = {call}\nprint(response)"
+
+
+def _boto3_client(action: ApiAction, options: ClientOptions) -> str:
     settings = {"endpoint_url": options.endpoint, "region_name": options.region}
     if not options.signed:
         settings |= {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
     if options.ca_bundle:
         settings["verify"] = options.ca_bundle
-    connection, request = (
-        "".join(f"    {name}={_literal(value, _PYTHON, _PYTHON.step)},\n" for name, value in members.items())
-        for members in (settings, _with_bytes(action.request))
-    )
-    return (
-        f"import boto3\n\nclient = boto3.client(\n    {_service(action)!r},\n{connection})\n"
-        f"response = client.{_words(action.operation, '_')}(\n{request})\nprint(response)"
-    )
+    return f"import boto3\n\nclient = boto3.client(\n    {_service(action)!r},\n{_arguments(settings)})\n"
+
+
+def _arguments(members: Mapping[str, object]) -> str:
+    return "".join(f"    {name}={_literal(value, _PYTHON, _PYTHON.step)},\n" for name, value in members.items())
 
 
 def _node(action: ApiAction, options: ClientOptions) -> str:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from trizone.cluster.monitoring.hot_keys import CAPACITY_STEP_SECONDS, HotKey, HotKeys
 from trizone.console.model.actions import Json, TableDefinition
 from trizone.console.model.cells import (
     UNKNOWN,
@@ -14,22 +13,18 @@ from trizone.console.model.cells import (
     GridCell,
     badge,
     count_text,
-    rate_text,
-    share,
     size_text,
-    table_link,
     time_text,
 )
 from trizone.console.model.forms import VIEWS
-from trizone.console.model.values import TYPES, key_text
+from trizone.console.model.values import TYPES
 
 _CREATE_MEMBERS: Final = (
     *("TableName", "BillingMode", "KeySchema", "AttributeDefinitions", "IndexName", "Projection"),
     *("OnDemandThroughput", "StreamSpecification", "TableClass", "Tags"),
 )
 _INDEXES: Final = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local"}
-_CHART_TEXT: Final = "#7d869c"
-"""Readable on both themes."""
+_LEAVING: Final = ("DELETING", "CREATION_FAILED")
 
 
 def create_request(described: Json) -> Json:
@@ -43,7 +38,7 @@ def create_request(described: Json) -> Json:
 def with_regions(table: TableDefinition, described: Json) -> TableDefinition:
     """The definition with the replicas and witnesses that the description shows, except those that go or failed."""
     others, witnesses = (
-        tuple(each["RegionName"] for each in described.get(member, ()) if each[status] in ("CREATING", "ACTIVE"))
+        tuple(each["RegionName"] for each in described.get(member, ()) if each[status] not in _LEAVING)
         for member, status in (("Replicas", "ReplicaStatus"), ("GlobalTableWitnesses", "WitnessStatus"))
     )
     if not others:
@@ -81,6 +76,11 @@ class TableDetails:
         """Empty while the stream is off."""
         return self.described.get("LatestStreamArn", "") if "StreamSpecification" in self.definition.request else ""
 
+    @property
+    def region(self) -> str:
+        """That of this replica."""
+        return str(self.described["TableArn"].split(":")[3])
+
     def facts(self) -> dict[str, str]:
         """The schema and the settings."""
         table, request = self.definition, self.definition.request
@@ -91,9 +91,8 @@ class TableDetails:
             "Time to live": table.ttl_attribute or ("Off" if self.ttl else UNKNOWN),
             "Stream": VIEWS.get(request.get("StreamSpecification", {}).get("StreamViewType"), "Off"),
             "Deletion protection": "On" if request.get("DeletionProtectionEnabled") else "Off",
-            "Replicas": ", ".join(each["RegionName"] for each in self.described.get("Replicas", ())) or UNKNOWN,
+            "Recovery": self.recovery_facts()["Recovery"],
             **self._consistency_facts(),
-            "Tags": ", ".join(f"{tag['Key']}={tag['Value']}" for tag in request.get("Tags", ())) or UNKNOWN,
             "Created": time_text(self.described["CreationDateTime"]),
             "ARN": self.described["TableArn"],
         }
@@ -112,14 +111,42 @@ class TableDetails:
             "Latest time": time_text(self.recovery.get("LatestRestorableDateTime")),
         }
 
+    def replica_rows(self) -> Iterator[Cells]:
+        """Region, role, state, its reason, and a button whose action is the region."""
+        for member, role in (("Replicas", "Replica"), ("GlobalTableWitnesses", "Witness")):
+            for each in self.described.get(member, ()):
+                region, reason = each["RegionName"], each.get("ReplicaStatusDescription", "")
+                state = badge(each[f"{role}Status"])
+                yield [
+                    region,
+                    role.lower(),
+                    state,
+                    GridCell(reason, "wrapped short"),
+                    GridCell("Remove", action=region),
+                ]
+
+    def tag_rows(self) -> Iterator[Cells]:
+        """Key, value, and a button whose action is the key."""
+        for tag in self.definition.request.get("Tags", ()):
+            key, value = (GridCell(tag[each], "wrapped short") for each in ("Key", "Value"))
+            yield [key, value, GridCell("Remove", action=tag["Key"])]
+
     def index_rows(self) -> Iterator[Cells]:
         """Name, kind, state, key, projection, items, size, and a button whose action is the name."""
         for member, kind in _INDEXES.items():
             for index in self.described.get(member, ()):
                 name, projection = index["IndexName"], index["Projection"]
                 yield [
-                    *(name, kind, badge(index.get("IndexStatus", "active")), key_label(self.definition.key(name))),
-                    ", ".join(projection.get("NonKeyAttributes", ())) or projection["ProjectionType"],
+                    *(
+                        name,
+                        kind,
+                        badge(index.get("IndexStatus", "active")),
+                        GridCell(key_label(self.definition.key(name)), "wrapped short"),
+                    ),
+                    GridCell(
+                        ", ".join(projection.get("NonKeyAttributes", ())) or projection["ProjectionType"],
+                        "wrapped short",
+                    ),
                     *(count_text(index.get("ItemCount")), size_text(index.get("IndexSizeBytes"))),
                     GridCell("Delete", action=name) if kind == "global" else "",
                 ]
@@ -128,58 +155,3 @@ class TableDetails:
 def _capacity_label(request: Json) -> str:
     units = request.get("ProvisionedThroughput")
     return f"{units['ReadCapacityUnits']:,} read, {units['WriteCapacityUnits']:,} write units" if units else "On demand"
-
-
-def backup_row(backup: Json) -> Cells:
-    """Name, table, state, time, size, and buttons whose actions are their label and the ARN."""
-    return [
-        *(backup["BackupName"], table_link(backup["TableName"]), badge(backup["BackupStatus"])),
-        *(time_text(backup["BackupCreationDateTime"]), size_text(backup.get("BackupSizeBytes"))),
-        *(GridCell(label, action=f"{label} {backup['BackupArn']}") for label in ("Restore", "Delete")),
-    ]
-
-
-def hot_key_rows(keys: Sequence[HotKey], total: float) -> Iterator[Cells]:
-    """Key, partition, rate, and share of `total`."""
-    for each in keys:
-        label = "start of a Scan" if each.scan_start else f"no item ({each.hash[:8]})"
-        key = GridCell(key_text(each.key), "value") if each.key else GridCell(label, "muted")
-        yield [key, str(each.partition), rate_text(each.per_second), share(each.per_second / (total or 1))]
-
-
-def capacity_totals(hot: HotKeys) -> dict[str, str]:
-    """The units a second of the last finished step."""
-    return {
-        f"{name} {way} units/s": rate_text(steps[-1][at] if steps else 0)
-        for at, way in enumerate(("read", "write"))
-        for name, steps in (("Used", hot.consumed), ("Throttled", hot.refused))
-    }
-
-
-def capacity_chart(hot: HotKeys, table: TableDefinition, way: str) -> Json:
-    """ECharts' options for the "Read" or "Write" units of the last five minutes. They hold no text of users."""
-    at = ("Read", "Write").index(way)
-    series: list[Json] = [
-        {
-            "name": name,
-            "areaStyle": {"opacity": 0.15},
-            "data": [[number * CAPACITY_STEP_SECONDS, step[at]] for number, step in enumerate(steps, 1 - len(steps))],
-        }
-        for name, steps in (("Used", hot.consumed), ("Throttled", hot.refused))
-    ]
-    if units := table.indexes.get(hot.index, table.request).get("ProvisionedThroughput"):
-        line = [[seconds, units[f"{way}CapacityUnits"]] for seconds in (-300, 0)]
-        series.append({"name": "Provisioned", "data": line, "lineStyle": {"type": "dashed", "width": 1}})
-    axis = {"axisLabel": {"color": _CHART_TEXT}, "splitLine": {"lineStyle": {"color": "#8882"}}}
-    axis_lines = {"axisLine": {"show": False, "onZero": False}, "axisTick": {"show": False}}
-    seconds = {"min": -300, "max": 0, "interval": 60, "axisLabel": {"color": _CHART_TEXT, "formatter": "{value} s"}}
-    return {
-        "animation": False,
-        "color": ["#6366f1", "#ef4444", _CHART_TEXT],
-        "grid": {"left": 56, "right": 24, "top": 36, "bottom": 32},
-        "legend": {"top": 0, "icon": "circle", "textStyle": {"color": _CHART_TEXT}},
-        "tooltip": {"trigger": "axis"},
-        "xAxis": {"type": "value", **axis, **axis_lines, **seconds},
-        "yAxis": {"type": "value", **axis, **axis_lines},
-        "series": [each | {"type": "line", "showSymbol": False} for each in series],
-    }

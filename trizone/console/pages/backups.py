@@ -2,20 +2,62 @@
 
 from __future__ import annotations
 
-from trizone.console.model import forms
-from trizone.console.model.table_view import backup_row
+from collections.abc import Callable
+
+from trizone.console.cluster_backups import BackupReader
+from trizone.console.model import cluster_forms, forms
+from trizone.console.model.backup_view import BackupList
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.table.header import REFRESH_S, TableHeader
-from trizone.console.pages.widgets import Redrawn, box, card, draw_facts, text
+from trizone.console.pages.widgets import ActionButton, Redrawn, box, card, draw_facts, text
 
 
 async def backups_page(frame: PageFrame) -> None:
-    """The backups of all tables, including deleted ones."""
-    text("Backups", tag="h1")
+    """The cluster backups, and the backups of all tables, including deleted ones."""
+    chosen = ""
+
+    def show(found: BackupList) -> None:
+        groups.show(found.groups)
+        problem.text, usable.visible = found.problem, not found.problem
+        create.allow(not found.problem)
+        choose(chosen if any(each.name == chosen for each in found.groups) else "")
+
+    def choose(group: str) -> None:
+        nonlocal chosen
+        chosen, heading.text, back.visible = group, f"Tables in {group}" if group else "Backups of tables", bool(group)
+        backups.grid.show(backups.found.members(group))
+
+    def pick(action: str) -> None:
+        verb, _, name = action.partition(" ")
+        if verb == "Show":
+            choose(name)
+        else:
+            backups.open_form(cluster_forms.delete_cluster_backup(name))
+
+    with box("line"):
+        text("Backups", tag="h1")
+        form = cluster_forms.create_cluster_backup()
+        create = ActionButton(form.title, lambda: backups.open_form(form), "primary push")
+    with card("Cluster backups"):
+        problem = text(classes="empty")
+        with box("stack wrapped-rows") as usable:
+            groups = CellGrid(
+                ("Name", "Created"),
+                "No cluster backups.",
+                figures=("Tables", "Size", "", ""),
+                page_rows=10,
+                row_of=lambda each: backups.found.group_row(each),
+                on_pick=pick,
+            )
     with box("card"):
-        await _backup_list(frame, "", "No backups. Create one on a table's Backups tab.")
+        with box("line"):
+            heading = text("Backups of tables", tag="h2")
+            back = ActionButton("Show other backups", lambda: choose(""), "push")
+        backups = _TableBackups(frame, "", "No backups. Create one on a table's Backups tab.")
+    back.visible = False
+    await backups.follow(show)
 
 
 async def backups_tab(header: TableHeader) -> None:
@@ -28,20 +70,39 @@ async def backups_tab(header: TableHeader) -> None:
     header.watch(lambda new: facts.show(new.recovery_facts()))
     header.watch(lambda new: restore.allow(new.definition.recovery))
     with card("Backups"):
-        await _backup_list(header.frame, header.table.name, "The table has no backups.")
+        backups = _TableBackups(header.frame, header.table.name, "The table has no backups.")
         with box("line"):
             header.form_button(forms.create_backup, "primary")
+    await backups.follow(lambda found: backups.grid.show(found.listed))
 
 
-async def _backup_list(frame: PageFrame, table: str, empty: str) -> None:
-    def pick(action: str) -> None:
+class _TableBackups:
+    def __init__(self, frame: PageFrame, table: str, empty: str) -> None:
+        self.found = BackupList([])
+        self._frame, self._reader = frame, BackupReader(frame.session, table)
+        with box("stack wrapped-rows"):
+            self.grid = CellGrid(
+                ("Name", "Table", "State", "Created"),
+                empty,
+                figures=("Size", "", ""),
+                row_of=lambda each: self.found.backup_row(each),
+                on_pick=self._pick,
+            )
+
+    async def follow(self, show: Callable[[BackupList], None]) -> None:
+        def keep(found: BackupList) -> None:
+            self.found = found
+            show(found)
+
+        self._refresh = await self._frame.live(self._reader.read, keep, REFRESH_S)
+
+    def open_form(self, form: forms.ActionForm) -> None:
+        async def done() -> None:
+            self._reader.invalidate()
+            await self._refresh()
+
+        FormDialog(self._frame.session, form, done)
+
+    def _pick(self, action: str) -> None:
         label, _, arn = action.partition(" ")
-        FormDialog(
-            frame.session, forms.restore_backup(arn) if label == "Restore" else forms.delete_backup(arn), refresh
-        )
-
-    with box("stack wrapped-rows"):
-        grid = CellGrid(
-            ("Name", "Table", "State", "Created"), empty, figures=("Size", "", ""), row_of=backup_row, on_pick=pick
-        )
-    refresh = await frame.live(lambda: frame.session.backups(table), grid.show, REFRESH_S)
+        self.open_form(forms.restore_backup(arn) if label == "Restore" else forms.delete_backup(arn))

@@ -9,8 +9,10 @@ from functools import partial
 from typing import Final
 
 from trizone.console.model.cells import GridCell, rate_text, size_text, time_text
+from trizone.console.model.cluster_forms import split_partition
 from trizone.console.model.cluster_view import ClusterPicture, NodeSummary, ReplicaChip
 from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.widgets import (
@@ -70,9 +72,10 @@ class _ClusterMap:
             self._partitions = CellGrid(
                 ("Table", "Partition", "State", "Leader", "Followers"),
                 "No partition matches.",
-                figures=("Items", "Size", "Read units/s", "Write units/s"),
+                figures=("Items", "Size", "Read units/s", "Write units/s", ""),
                 page_rows=15,
                 row_of=lambda each: self._picture.partition_row(each),
+                on_pick=self._split,
             )
         with card("Routers and auto-admins"):
             self._services = CellGrid(("Role", "Address", "State"), "None answers.")
@@ -89,7 +92,7 @@ class _ClusterMap:
         for name, node in picture.nodes.items():
             self._cards[name].show(node, faults_allowed=allowed)
         chips = (chip for node in picture.nodes.values() for chip in node.chips if chip.table)
-        self._legend.show(sorted({(chip.table.partition("/")[0], chip.hue) for chip in chips}))
+        self._legend.show(sorted({(chip.table.partition("/")[0], chip.colour) for chip in chips}))
         self._events.show([event, GridCell(time_text(at), "muted")] for at, event in self._session.monitor.events)
         self._work.show(picture.work_rows())
         self._services.show(picture.service_rows())
@@ -104,6 +107,10 @@ class _ClusterMap:
             with box("zone stack"):
                 text(f"Zone {zone}", tag="h2")
                 self._cards |= {name: _NodeCard(name, self._inject) for name in zones if zones[name] == zone}
+
+    def _split(self, action: str) -> None:
+        partition, _, table = action.partition(" ")
+        FormDialog(self._session, split_partition((), table, partition), lambda: asyncio.sleep(0))
 
     async def _inject(self, kind: str, node: str) -> None:
         self._code.show_command("fault", "add", kind, f"--node={node}")
@@ -140,14 +147,13 @@ class _NodeCard:
 def _draw_chips(replicas: tuple[tuple[ReplicaChip, ...], int]) -> None:
     chips, others = replicas
     for chip in chips:
-        label = text(str(chip.partition), f"chip {chip.role} {'' if chip.table else 'internal'}")
-        label.style(f"--hue: {chip.hue}")
+        label = text(str(chip.partition), f"chip {chip.role} {f'colour-{chip.colour}' if chip.table else 'internal'}")
         label.props["title"] = f"{chip.table or 'internal'}, partition {chip.partition}: {chip.role}"
     if others:
         text(f"and {others:,} more", "muted small")
 
 
 def _draw_legend(tables: list[tuple[str, int]]) -> None:
-    for table, hue in tables[:LEGEND_TABLES_MAX]:
-        text(table, "chip", "a").style(f"--hue: {hue}").props["href"] = f"/tables/{table}"
+    for table, colour in tables[:LEGEND_TABLES_MAX]:
+        text(table, f"chip colour-{colour}", "a").props["href"] = f"/tables/{table}"
     text("Each box is a replica of a partition. Solid boxes lead.", "muted small push")

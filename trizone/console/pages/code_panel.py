@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from trizone.console.model.actions import ApiAction, ClientOptions
+from trizone.console.model.actions import Action, ApiAction, ClientOptions
 from trizone.console.model.snippets import snippets, trizone_command
 from trizone.console.pages.widgets import ModeSwitch, box, message_of, text
 from trizone.console.session import EXPECTED_ERRORS
@@ -34,11 +34,14 @@ class CodePanel:
                 self._text = text(tag="pre").props("tabindex=0")
         self._details.visible = False
 
-    def show(self, action: ApiAction) -> None:
-        """An API request."""
-        self._set(snippets(action, self._options))
+    def show(self, action: Action) -> None:
+        """An API request or a command."""
+        if isinstance(action, ApiAction):
+            self.show_code(snippets(action, self._options))
+        else:
+            self.show_command(*action.words)
 
-    def preview(self, build: Callable[[], ApiAction]) -> None:
+    def preview(self, build: Callable[[], Action]) -> None:
         """The request of an unfinished form, or why it has none yet."""
         try:
             self.show(build())
@@ -47,9 +50,10 @@ class CodePanel:
 
     def show_command(self, *words: str) -> None:
         """A `trizone` command."""
-        self._set({"Shell": trizone_command(self._options, command_line(), *words)})
+        self.show_code({"Shell": trizone_command(self._options, command_line(), *words)})
 
-    def _set(self, code: Mapping[str, str]) -> None:
+    def show_code(self, code: Mapping[str, str]) -> None:
+        """Code by the name of its tool."""
         self._code = code
         self._details.visible = self._bar.visible = True
         for tool, button in self._tools.buttons.items():

@@ -12,7 +12,7 @@ from trizone.console.pages.widgets import ActionButton, ProblemLine, box, link_t
 from trizone.console.session import EXPECTED_ERRORS, ConsoleSession
 
 T = TypeVar("T")
-SECTIONS: Final = {"Cluster": "/", "Tables": "/tables", "Backups": "/backups", "Lab": "/lab"}
+SECTIONS: Final = {"Cluster": "/", "Tables": "/tables", "Faults": "/faults", "Backups": "/backups", "Lab": "/lab"}
 _SWITCH_THEME: Final = """() => {
   document.cookie = `trizone-theme=${Quasar.Dark.isActive ? "light" : "dark"}; path=/; max-age=31536000; samesite=lax`;
   emit(!Quasar.Dark.isActive);

@@ -61,6 +61,23 @@ class CellGrid:
             for at, label in enumerate([*headings, *figures])
         ]
 
+    def set_empty(self, message: str) -> None:
+        """Replace what it says without entries."""
+        self._empty.text = message
+
+    def allow_selection(self, allowed: bool) -> None:
+        """Show or hide a checkbox in each row, and clear the selection."""
+        self._table.selection, self._table.selected = "multiple" if allowed else None, []
+
+    def on_selection(self, changed: Callable[[], object]) -> None:
+        """Call `changed` when the user checks or unchecks rows."""
+        self._table.on_select(changed)
+
+    @property
+    def selected(self) -> list[int]:
+        """The positions of the checked entries."""
+        return sorted(self.page.start + row["id"] for row in self._table.selected)
+
     def show(self, entries: Iterable[Any]) -> None:
         """Replace the content, and stay on the page if it still exists."""
         self._entries = list(entries)

@@ -11,6 +11,7 @@ from nicegui import ui
 
 from trizone.console.pages.backups import backups_page, backups_tab
 from trizone.console.pages.cluster import cluster_page
+from trizone.console.pages.faults import faults_page
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.sign_in import sign_in_page
 from trizone.console.pages.table.capacity import capacity_tab
@@ -45,6 +46,10 @@ def add_pages(sign_ins: SignIns) -> None:
     @page("/tables/{name}/{tab}")
     async def table(name: str, tab: str = "items") -> None:
         await _draw(sign_ins, "Tables", partial(_table_page, name, tab.capitalize()))
+
+    @page("/faults")
+    async def faults() -> None:
+        await _draw(sign_ins, "Faults", faults_page)
 
     @page("/backups")
     async def backups() -> None:

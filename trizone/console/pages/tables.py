@@ -9,6 +9,7 @@ from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.grid import CellGrid
+from trizone.console.pages.table.transfer_dialogs import ImportDialog
 from trizone.console.pages.widgets import ActionButton, box, text, text_field
 from trizone.errors import ClientError
 
@@ -37,7 +38,8 @@ async def tables_page(frame: PageFrame) -> None:
     with box("line"):
         text("Tables", tag="h1")
         count = text(classes="badge muted")
-        ActionButton("Create table", lambda: FormDialog(session, forms.create_table(), refresh), "primary push")
+        ActionButton("Table from a file", lambda: ImportDialog(session, None, refresh), "push")
+        ActionButton("Create table", lambda: FormDialog(session, forms.create_table(), refresh), "primary")
     with box("card"):
         with box("line"):
             wanted = text_field("Filter by name").props("autofocus").on_value_change(lambda: show(rows))

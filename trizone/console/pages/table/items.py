@@ -9,13 +9,15 @@ from nicegui import ui
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.item_actions import get_item, is_read, reads_table
 from trizone.console.model.paging import PAGE_ITEMS, PageStart, ResultPage, read_page
+from trizone.console.model.table_forms import delete_items
 from trizone.console.model.values import item_rows, item_text
 from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.grid import CellGrid
 from trizone.console.pages.table.header import TableHeader
 from trizone.console.pages.table.item_editor import ItemEditor
 from trizone.console.pages.table.search_form import SearchForm
-from trizone.console.pages.table.transfer_dialogs import ExportDialog, ImportDialog
+from trizone.console.pages.table.transfer_dialogs import EmptyDialog, ExportDialog, ImportDialog
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, show_document, text
 from trizone.dynamo.values import Item
 from trizone.local.terminal import counted
@@ -39,6 +41,9 @@ class _ItemBrowser:
             with box("line"):
                 self._summary = text(classes="muted").props("role=status")
                 with box("line push"):
+                    self._delete = ActionButton("Delete selected", self._delete_selected, "danger")
+                    self._select = ActionButton("Select", lambda: self._set_selecting(on=not self._delete.visible))
+                    ActionButton("Empty table", lambda: EmptyDialog(session, header.table, self._restart), "danger")
                     ActionButton("Import", lambda: ImportDialog(session, table, self._reload))
                     ActionButton("Export", lambda: ExportDialog(session, table, self._search))
                     ActionButton("Create item", lambda: self._edit(None), "primary")
@@ -47,6 +52,8 @@ class _ItemBrowser:
                 self._previous = ActionButton("Previous", lambda: self._load(self._search, self._starts[:-1]), "push")
                 self._next = ActionButton("Next", self._load_next)
         self._pager.visible = False
+        self._grid.on_selection(lambda: self._delete.allow(bool(self._grid.selected)))
+        self._set_selecting(on=False)
         self._preview()
 
     def _preview(self) -> None:
@@ -66,6 +73,9 @@ class _ItemBrowser:
     async def _reload(self) -> None:
         await self._load(self._search, self._starts)
 
+    async def _restart(self) -> None:
+        await self._load(self._search, [PageStart()])
+
     async def _load_next(self) -> None:
         if self._page.following is not None:
             await self._load(self._search, [*self._starts, self._page.following])
@@ -82,6 +92,11 @@ class _ItemBrowser:
         headings, rows = item_rows(page.items, list(keys))
         self._grid.set_headings(headings)
         self._grid.show(rows)
+        own = reads_table(search, self._table.name) and all(
+            self._table.key().keys() <= row.keys() for row in page.items
+        )
+        self._select.allow(own and bool(rows))
+        self._set_selecting(on=self._delete.visible and own and bool(rows))
         parts = [f"Page {len(starts)}", counted(len(rows), "item"), f"{page.units:g} RCU"]
         parts += [f"{page.scanned:,} scanned"] if page.scanned > len(rows) else []
         parts += ["Next continues the search"] if page.following and len(rows) < PAGE_ITEMS else []
@@ -89,6 +104,15 @@ class _ItemBrowser:
         self._pager.visible = len(starts) > 1 or page.following is not None
         self._previous.allow(len(starts) > 1)
         self._next.allow(page.following is not None)
+
+    def _set_selecting(self, *, on: bool) -> None:
+        self._grid.allow_selection(on)
+        self._delete.allow(False)
+        self._delete.visible, self._select.text = on, "Done" if on else "Select"
+
+    def _delete_selected(self) -> None:
+        items = [self._page.items[at] for at in self._grid.selected if at < len(self._page.items)]
+        FormDialog(self._session, delete_items(self._table, items), self._reload)
 
     async def _open(self, index: str) -> None:
         """A row may be a projection, so the editor gets the stored item."""

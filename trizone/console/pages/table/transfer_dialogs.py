@@ -1,4 +1,4 @@
-"""The dialogs that export and import items."""
+"""The dialogs that export, import and delete all items."""
 
 from __future__ import annotations
 
@@ -12,13 +12,27 @@ from nicegui import events, ui
 from nicegui.elements.upload_files import FileUpload
 
 from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.item_actions import scan_keys
+from trizone.console.model.snippets import emptying_program
+from trizone.console.model.table_forms import everywhere
+from trizone.console.operations import TableEmptying
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, sheet, text, text_field
 from trizone.console.session import ConsoleSession
-from trizone.console.transfers import SearchExport, import_words, run_import
+from trizone.console.transfers import SearchExport, import_words, run_command
 from trizone.local.terminal import counted
 
 PREFIX = "trizone-console-"
+_INTO_TABLE = "Reads CSV, plain JSON and DynamoDB JSON. A row replaces the item with the same key."
+_NEW_TABLES = (
+    "Reads a NoSQL Workbench model, a schema, an export as an archive, or items in CSV, JSON, Ion or Excel. "
+    "Only items without a schema need a key."
+)
+_NEW_TABLE_OPTIONS = {
+    "name": "Table name (empty: from the file)",
+    "key": "Partition key (id, or id:N for numbers)",
+    "sort-key": "Sort key (optional)",
+}
 
 
 class ExportDialog:
@@ -53,15 +67,55 @@ class ExportDialog:
                 ui.download.file(path, f"{self._table.name}.{suffix}")
 
 
-class ImportDialog:
-    """`done` runs after an import, which continues if the dialog closes."""
+class EmptyDialog:
+    """Closing it stops the deletes. `done` runs when they end, for whatever reason."""
 
     def __init__(self, session: ConsoleSession, table: TableDefinition, done: Callable[[], Awaitable[None]]) -> None:
         self._session, self._table, self._done = session, table, done
+        with sheet("Empty table") as self._dialog:
+            text(
+                f"This deletes every item of {table.name}{everywhere(table)}. Each delete uses capacity, and reaches "
+                "the stream and its triggers. Closing this dialog stops it.",
+                "sentence",
+            )
+            self._name = text_field("Type its name to confirm").props("autofocus")
+            self._problem = ProblemLine()
+            with box("line"):
+                start = ActionButton("Empty table", self._empty, "danger")
+                ActionButton("Close", self._dialog.close)
+                self._progress = text(classes="muted").props("role=status")
+            CodePanel(session.options).show_code(emptying_program(scan_keys(table), session.options))
+        self._name.on("keydown.enter.prevent", start.press, [])
+
+    async def _empty(self) -> None:
+        if self._name.value != self._table.name:
+            self._problem.text = f"Type {self._table.name} to confirm"
+            return
+        emptying, client = TableEmptying(self._session, self._table), self._dialog.client
+        self._dialog.on_value_change(emptying.close)
+        client.on_delete(emptying.close)
+        timer = ui.timer(0.5, lambda: self._progress.set_text(f"Deleted {emptying.deleted:,} items…"))
+        with client.content:  # the user may close the dialog meanwhile
+            with self._problem.catching(), contextlib.closing(emptying):
+                try:
+                    await asyncio.to_thread(emptying.run)
+                finally:
+                    timer.cancel()
+                    self._progress.text = f"Deleted {counted(emptying.deleted, 'item')}."
+            await self._done()
+
+
+class ImportDialog:
+    """Without a table it creates those of the file. `done` runs after an import, which outlasts the dialog."""
+
+    def __init__(
+        self, session: ConsoleSession, table: TableDefinition | None, done: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._session, self._table, self._done = session, table, done
         self._file: FileUpload | None = None
         self._name = "items.csv"
-        with sheet("Import items") as dialog:
-            text("Reads CSV, plain JSON and DynamoDB JSON. A row replaces the item with the same key.")
+        with sheet("Import items" if table else "Table from a file") as dialog:
+            text(_INTO_TABLE if table else _NEW_TABLES)
             upload = ui.upload(auto_upload=True, on_upload=self._choose).classes("hidden")
             upload.on("uploaded", upload.reset, []).on("failed", self._fail, [])
             with box("line"):
@@ -69,8 +123,9 @@ class ImportDialog:
                 choose.on("click", js_handler=f"() => getHtmlElement({upload.id}).querySelector('input').click()")
                 self._chosen = text("No file chosen", "muted")
             with box("fields"):
+                labels = ({} if table else _NEW_TABLE_OPTIONS) | {"encoding": "Encoding, if not Unicode (cp1252)"}
+                self._options = {name: text_field(each).on_value_change(self._preview) for name, each in labels.items()}
                 self._numbers = text_field("Number columns of plain CSV (a, b)").on_value_change(self._preview)
-                self._encoding = text_field("Encoding, if not Unicode (cp1252)").on_value_change(self._preview)
             self._problem = ProblemLine()
             with box("line"):
                 self._start = ActionButton("Import", self._import, "primary")
@@ -80,7 +135,9 @@ class ImportDialog:
         self._preview()
 
     def _words(self) -> list[str]:
-        return import_words(self._table.name, self._name, self._encoding.value, self._numbers.value)
+        options = {"name": self._table.name} if self._table else {}
+        options |= {name: each.value for name, each in self._options.items()}
+        return import_words(self._name, options, self._numbers.value, append=self._table is not None)
 
     def _preview(self) -> None:
         self._start.allow(self._file is not None)
@@ -99,7 +156,8 @@ class ImportDialog:
         self._report.text, words = "Importing…", self._words()
         with self._problem.catching(), TemporaryDirectory(prefix=PREFIX) as folder:
             await self._file.save(Path(folder, self._name))
-            complete, self._report.text = await run_import(self._session, Path(folder), words)
+            complete, self._report.text = await run_command(self._session, Path(folder), words, self._session.variables)
+            self._session.monitor.invalidate()
             if not complete:
                 raise ValueError("Not everything was imported; see the report below.")
         await self._done()

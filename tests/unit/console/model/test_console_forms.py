@@ -1,0 +1,83 @@
+"""The requests and commands that the console's forms make."""
+
+import argparse
+
+import pytest
+
+from trizone.cli.fault import add_fault_commands
+from trizone.cluster.faults.model import KINDS, FaultKind
+from trizone.cluster.monitoring.hot_keys import HotKeys
+from trizone.cluster.monitoring.request_feed import FeedPage, RequestRecord
+from trizone.console.model import cluster_forms, forms, table_forms
+from trizone.console.model.capacity_view import capacity_chart
+from trizone.console.model.request_tail import RECORDS_KEPT, RequestTail
+
+SAMPLES = {"Table": "-orders", "Delay": "1.5", "Lag": "2", "Node": "a", "Zone": "z", "Next": "3", "Direction": "in"}
+TABLE = forms.new_table("t", "", "pk", "S", "", "S", "PROVISIONED", "5", "7", [], []).result
+
+
+def filled(form, values, *groups):
+    return form.build(*(values.get(each.label, each.default) for each in form.fields), *groups)
+
+
+@pytest.mark.parametrize("seconds", ["", "30"])
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_shown_command_means_the_fault_that_is_sent(kind, seconds):
+    form = cluster_forms.add_fault(kind, {})
+    values = SAMPLES | {"Seconds": seconds} | ({"Node": ""} if KINDS[kind].either else {})
+    action = filled(form, values, *([("pk", "a=b")] for _ in form.groups))
+    parser = argparse.ArgumentParser()
+    add_fault_commands(parser.add_subparsers())
+    parsed = vars(parser.parse_args(action.words))
+    parsed["key"] = dict(parsed.get("key") or ()) or None
+    assert {name: parsed[name] for name in KINDS[kind].options if parsed[name] is not None} == action.request.options
+
+
+def test_a_new_kind_of_fault_gets_a_form(monkeypatch):
+    monkeypatch.setitem(KINDS, "flood", FaultKind("flood a zone", ("next", "seconds"), ("zone",)))
+    form = cluster_forms.add_fault("flood", {})
+    assert [(each.label, each.required) for each in form.fields] == [
+        ("Zone", True),
+        ("Next", False),
+        ("Seconds", False),
+    ]
+    assert str(filled(form, SAMPLES).request) == "flood zone=z next=3 seconds=600"
+
+
+@pytest.mark.parametrize("delay", ["soon", "1,5", "nan", "inf", "0"])
+def test_a_wrong_number_is_named(delay):
+    with pytest.raises(ValueError, match=r"(?i)delay"):
+        filled(cluster_forms.add_fault("slow", {}), {"Delay": delay}, [])
+
+
+def test_an_index_cannot_give_a_key_another_type():
+    with pytest.raises(ValueError, match="pk has the type String"):
+        filled(forms.create_index(TABLE), {"Index name": "i", "Partition key": "pk", "Partition key type": "N"})
+
+
+@pytest.mark.parametrize(("units", "problem"), [("5", "Change the mode"), ("1,000", "whole"), ("0", "whole")])
+def test_a_change_of_capacity_needs_a_new_number(units, problem):
+    with pytest.raises(ValueError, match=problem):
+        filled(table_forms.change_capacity(TABLE), {"Read units": units})
+
+
+@pytest.mark.parametrize(("used", "is_drawn"), [(0, True), (2, False), (900, True)])
+def test_a_distant_limit_does_not_flatten_the_chart(used, is_drawn):
+    hot = HotKeys("", 0, [], [], [], [], [(0, used)], [(0, 0)])
+    limit = capacity_chart(hot, {"Limit": 4_000}, "Write")["series"][2]
+    assert (limit["name"].startswith("Limit: 4,000"), bool(limit["data"])) == (True, is_drawn)
+
+
+def test_a_busy_table_does_not_displace_the_watched_one():
+    asked = []
+
+    def fetch(cursors):
+        asked.append(cursors)
+        tables = ["wanted", *["busy"] * RECORDS_KEPT]
+        records = [RequestRecord(at, "GetItem", name, 200, "", "", 1.0, "") for at, name in enumerate(tables)]
+        return FeedPage("ab"[len(asked) % 2], len(asked), 0, False, records)
+
+    tail = RequestTail(fetch)
+    for _ in range(3):
+        tail.poll("wanted")
+    assert ([each.table for each in tail.records], asked) == (["wanted"] * 3, ["", "b-1", "b-1.a-2"])

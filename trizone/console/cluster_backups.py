@@ -1,0 +1,55 @@
+"""Reads which backups belong to cluster backups. Only the archive knows that, and only a local cluster names it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Final
+
+from trizone.cli.cluster_backups.copies import cluster_backups, open_archive
+from trizone.client import connect
+from trizone.console.model.backup_view import BackupList, ClusterBackup
+from trizone.console.session import ConsoleSession
+from trizone.errors import AccessError, ClientError, CommandError
+from trizone.local.discovery import find_directory
+
+ARCHIVE_S: Final = 10.0
+"""How long the archive's answer counts while the tables' backups stay the same."""
+
+
+class BackupReader:
+    """The backups of one table, or of all."""
+
+    def __init__(self, session: ConsoleSession, table: str) -> None:
+        self._session, self._table = session, table
+        self._last, self._read_at = BackupList([]), -ARCHIVE_S
+
+    def invalidate(self) -> None:
+        """Read the archive next time."""
+        self._read_at = -ARCHIVE_S
+
+    def read(self) -> BackupList:
+        """Blocks, and raises ApiError."""
+        listed = self._session.backups(self._table)
+        if listed != self._last.listed or time.monotonic() - self._read_at > ARCHIVE_S:
+            try:
+                self._last = BackupList(listed, self._groups())
+            except AccessError:
+                self._last = BackupList(listed, problem="Only admins see and create cluster backups.")
+            except (ClientError, CommandError) as error:
+                self._last = BackupList(listed, problem=str(error))
+            self._read_at = time.monotonic()
+        return self._last
+
+    def _groups(self) -> list[ClusterBackup]:
+        archive = self._session.monitor.picture().status.archive  # only an admin gets past this
+        if (directory := find_directory(self._session.endpoint.host, self._session.endpoint.port)) is None:
+            raise CommandError("Cluster backups need the cluster's settings: use trizone cluster backup --config FILE.")
+        with open_archive(connect(directory).router_settings) as store:
+            files = asyncio.run(cluster_backups(store))
+        found = [
+            ClusterBackup(each.name, each.copy.time, frozenset(each.copy.table_backups.values()))
+            for each in files
+            if each.copy is not None and (archive is None or archive.history in ("", each.root))
+        ]
+        return sorted(found, key=lambda each: -each.time)

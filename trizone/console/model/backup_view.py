@@ -1,0 +1,58 @@
+"""The backups of tables, and the cluster backups that group them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from trizone.console.model.actions import Json
+from trizone.console.model.cells import Cells, GridCell, badge, count_text, size_text, table_link, time_text
+
+
+class ClusterBackup(NamedTuple):
+    """`ids` are those of its tables' backups, which end their ARNs."""
+
+    name: str
+    time: float
+    ids: frozenset[str]
+
+
+@dataclass(frozen=True)
+class BackupList:
+    """`listed` has BackupSummaries. `problem` says why the `groups` are unknown."""
+
+    listed: Sequence[Json]
+    groups: Sequence[ClusterBackup] = ()
+    problem: str = ""
+
+    @cached_property
+    def _owners(self) -> dict[str, str]:
+        return {id_: group.name for group in self.groups for id_ in group.ids}
+
+    def _owner(self, backup: Json) -> str:
+        return self._owners.get(backup["BackupArn"].partition(":table/")[2], "")
+
+    def members(self, group: str) -> list[Json]:
+        """The backups of this cluster backup, or for "" those of none."""
+        return [each for each in self.listed if self._owner(each) == group]
+
+    def backup_row(self, backup: Json) -> Cells:
+        """Name, table, state, time, size, and buttons whose actions are their label and the ARN."""
+        restore, delete = (GridCell(label, action=f"{label} {backup['BackupArn']}") for label in ("Restore", "Delete"))
+        return [
+            *(backup["BackupName"], table_link(backup["TableName"]), badge(backup["BackupStatus"])),
+            *(time_text(backup["BackupCreationDateTime"]), size_text(backup.get("BackupSizeBytes"))),
+            *(restore, GridCell("in a group", "muted") if self._owner(backup) else delete),
+        ]
+
+    def group_row(self, group: ClusterBackup) -> Cells:
+        """Name, time, tables, size, and buttons whose actions are their first word and the name."""
+        members = self.members(group.name)
+        missing = f"{len(members):,} of " if len(members) < len(group.ids) else ""
+        return [
+            *(group.name, time_text(group.time), missing + count_text(len(group.ids))),
+            size_text(sum(each.get("BackupSizeBytes", 0) for each in members)),
+            *(GridCell(label, action=f"{label.split()[0]} {group.name}") for label in ("Show tables", "Delete")),
+        ]

@@ -1,0 +1,147 @@
+"""The dialogs of operators: faults, splits, throttling and cluster backups."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, Literal
+
+from msgspec import inspect
+
+from trizone.cli.fault import DEFAULT_SECONDS
+from trizone.cluster.faults.messages import ClearFaults
+from trizone.cluster.faults.model import KINDS, OPTION_HELP, REQUEST_KINDS, Fault, FaultStatus, fault_from
+from trizone.console.model.actions import CommandAction
+from trizone.console.model.cells import UNKNOWN, Cells, GridCell, count_text
+from trizone.console.model.forms import ActionForm, FieldGroup, FormField, whole_number
+from trizone.dynamo.throughput_limits import Mode
+from trizone.router.admin.commands import SplitPartition, ThrottleTable, Throttling
+
+SWITCHES: Final = {"default": "As the cluster", "on": "On", "off": "Off"}
+
+
+def _option_types() -> dict[str, inspect.Type]:
+    struct = inspect.type_info(Fault)
+    assert isinstance(struct, inspect.StructType)
+    return {each.name: each.type.types[0] for each in struct.fields if isinstance(each.type, inspect.UnionType)}
+
+
+_TYPES: Final = _option_types()
+"""Each option's type without None."""
+
+
+def add_fault(name: str, known: Mapping[str, Sequence[str]]) -> ActionForm:
+    """The form follows from the kind's options and their types. `known` suggests values by option."""
+    kind = KINDS[name]
+    mappings = [each for each in kind.options if isinstance(_TYPES[each], inspect.DictType)]
+    plain = [each for each in kind.options if each not in mappings]
+
+    def build(*values: Any) -> CommandAction:
+        texts = {option: text.strip() for option, text in zip(plain, values, strict=False) if text.strip()}
+        options = {option: _parsed(option, text) for option, text in texts.items()}
+        words = [f"--{option}={text}" for option, text in texts.items()]
+        for option, pairs in zip(mappings, values[len(plain) :], strict=True):
+            if len(dict(pairs)) < len(pairs):
+                raise ValueError(f"The {option} names an attribute twice")
+            options[option] = dict(pairs) or None
+            words += [f"--{option}={attribute}={value}" for attribute, value in pairs]
+        words += ["--forever"] if "seconds" in plain and "seconds" not in texts else []
+        return CommandAction(("fault", "add", name, *words), fault_from({"kind": name, **options}))
+
+    fields = [_fault_field(each, known.get(each, ()), required=each in kind.required) for each in plain]
+    pair = (FormField("Attribute", required=True), FormField("Value", required=True))
+    groups = [FieldGroup(f"{each} attribute", pair, 2) for each in mappings]
+    summary = f"{kind.summary[0].upper()}{kind.summary[1:]}."
+    if "seconds" not in plain:
+        return ActionForm(f"Add {name}", build, fields, f"{summary} Clearing does not undo this.", groups=groups)
+    summary += f" Name a {' or a '.join(kind.either)}." if kind.either else ""
+    return ActionForm(f"Add {name}", build, fields, groups=groups, note=summary)
+
+
+def _fault_field(option: str, known: Sequence[str], *, required: bool) -> FormField:
+    label, hint = option.capitalize(), OPTION_HELP[option]
+    if isinstance(type_ := _TYPES[option], inspect.LiteralType):
+        return FormField(label, "", {"": "Default"} | {str(each): str(each) for each in type_.values}, hint=hint)
+    if option == "seconds":
+        return FormField(label, f"{DEFAULT_SECONDS:g}", hint=f"{hint}; empty: only when it is cleared")
+    return FormField(label, required=required, hint=hint, suggestions=known)
+
+
+def _parsed(option: str, text: str) -> object:
+    if isinstance(_TYPES[option], inspect.IntType):
+        return whole_number(option.capitalize(), text)
+    try:
+        return float(text) if isinstance(_TYPES[option], inspect.FloatType) else text
+    except ValueError:
+        raise ValueError(f"{option.capitalize()} must be a number, such as 1.5") from None
+
+
+def clear_faults(id_: int | None) -> CommandAction:
+    """Ends one fault or all."""
+    return CommandAction(("fault", "clear", *([] if id_ is None else [str(id_)])), ClearFaults(id_))
+
+
+def fault_row(status: FaultStatus) -> Cells:
+    """Fault, hits, remaining time, and a button whose action is the id."""
+    return [
+        GridCell(str(status.fault), "wrapped"),
+        count_text(status.hits) if status.fault.kind in REQUEST_KINDS else UNKNOWN,
+        "when cleared" if status.seconds_left is None else f"in {status.seconds_left:,.0f} s",
+        GridCell("Clear", action=str(status.id)),
+    ]
+
+
+def kind_rows() -> list[Cells]:
+    """A button whose action is the kind, and its effect."""
+    return [[GridCell(name, action=name), GridCell(kind.summary, "wrapped muted")] for name, kind in KINDS.items()]
+
+
+def split_partition(tables: Sequence[str], table: str = "", partition: str = "") -> ActionForm:
+    """Orders a split, which then appears as a job."""
+
+    def build(name: str, id_: str, at: str) -> CommandAction:
+        number = whole_number("Partition", id_) if id_.strip() else 0
+        options = [*([f"--partition={number}"] if number else []), *([f"--at={at}"] if at else [])]
+        words = ("partition", "split", "--no-wait", *options, "--", name.strip())
+        return CommandAction(words, SplitPartition(name.strip(), [at] if at else None, number))
+
+    fields = [
+        FormField("Table", table, required=True, hint="or TABLE/INDEX", suggestions=tables),
+        FormField("Partition", partition, hint="empty: the largest"),
+        FormField("At partition key", hint="the first of the right half; empty: the middle"),
+    ]
+    return ActionForm("Split partition", build, fields, "The halves never merge again.")
+
+
+def switch_throttling(mode: str) -> ActionForm:
+    """Turns the cluster's mode into the other one."""
+    wanted: Mode = "dynamodb" if mode == "off" else "off"
+    action = CommandAction(("throttling", wanted), Throttling(wanted))
+    if wanted == "off":
+        return ActionForm("Turn off for the cluster", lambda: action, note="Tables with their own switch keep it.")
+    warning = "Requests beyond DynamoDB's limits will fail, on every table that has no switch of its own."
+    return ActionForm("Turn on for the cluster", lambda: action, warning=warning)
+
+
+def throttle_table(name: str, switch: str) -> ActionForm:
+    """The table's own switch, which also holds for its indexes."""
+
+    def build(wanted: Literal["on", "off", "default"]) -> CommandAction:
+        return CommandAction(("table", "throttle", "--", name, wanted), ThrottleTable(name, wanted))
+
+    return ActionForm("Switch for this table", build, [FormField("Throttling", switch, SWITCHES)])
+
+
+def create_cluster_backup() -> ActionForm:
+    """Without a name, the command chooses one."""
+
+    def build(name: str) -> CommandAction:
+        return CommandAction(("cluster", "backup", *(("--", name.strip()) if name.strip() else ())))
+
+    note = "One backup of each table, and a copy of all settings, users and policies."
+    return ActionForm("Back up the cluster", build, [FormField("Name", hint="empty: the date and time")], note=note)
+
+
+def delete_cluster_backup(name: str) -> ActionForm:
+    """Asks for its name."""
+    action = CommandAction(("cluster", "backup", f"--delete={name}"))
+    return ActionForm("Delete cluster backup", lambda: action, (), f"This deletes {name} for all its tables.", name)

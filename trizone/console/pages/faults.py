@@ -1,0 +1,145 @@
+"""Adds, lists and clears faults, and shows the requests that meet them."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from nicegui import ui
+
+from trizone.cluster.faults.model import FaultStatus
+from trizone.cluster.monitoring.request_feed import RequestRecord
+from trizone.console.model import cluster_forms
+from trizone.console.model.request_tail import RequestTail, matches, request_row
+from trizone.console.operations import perform
+from trizone.console.pages.code_panel import CodePanel
+from trizone.console.pages.form_dialog import FormDialog
+from trizone.console.pages.frame import PageFrame
+from trizone.console.pages.grid import CellGrid
+from trizone.console.pages.widgets import (
+    ActionButton,
+    ProblemLine,
+    box,
+    card,
+    message_of,
+    show_document,
+    text,
+    text_field,
+)
+from trizone.console.session import ConsoleSession
+from trizone.errors import AccessError, ClientError
+
+POLL_S: Final = 0.5
+
+
+async def faults_page(frame: PageFrame) -> None:
+    """Draw the page."""
+    with box("line") as heading:
+        text("Faults", tag="h1")
+    with box("with-sidebar"):
+        faults = _FaultList(frame.session)
+        with card("Add a fault").classes("sidebar"):
+            rows = cluster_forms.kind_rows()
+            CellGrid(("Kind", "Effect"), "", page_rows=len(rows), on_pick=faults.add).show(rows)
+        requests = _RequestList(frame.session)
+    with heading:
+        ActionButton("Split partition", faults.split, "push")
+    await faults.follow(frame)
+    await frame.live(requests.read, requests.show, POLL_S)
+
+
+class _FaultList:
+    def __init__(self, session: ConsoleSession) -> None:
+        self._session = session
+        with card("Active faults"):
+            self._problem = ProblemLine()
+            self._grid = CellGrid(
+                ("Fault",),
+                "",
+                figures=("Hits", "Ends", ""),
+                page_rows=8,
+                row_of=cluster_forms.fault_row,
+                on_pick=lambda id_: self._clear(int(id_)),
+            )
+            with box("line"):
+                self._clear_all = ActionButton("Clear all", lambda: self._clear(None))
+            self._code = CodePanel(session.options, expanded=False)
+        self._code.show_command("fault", "list")
+
+    async def follow(self, frame: PageFrame) -> None:
+        self._refresh = await frame.live(self._read, self._show, POLL_S)
+
+    def _read(self) -> list[FaultStatus] | str:
+        """The faults, or why there are none to see. The requests do not depend on them."""
+        try:
+            return self._session.monitor.faults()
+        except AccessError:
+            raise
+        except ClientError as error:
+            return message_of(error)
+
+    def _show(self, found: list[FaultStatus] | str) -> None:
+        faults, empty = ([], found) if isinstance(found, str) else (found, "No fault is set.")
+        self._grid.set_empty(empty)
+        self._grid.show(faults)
+        self._clear_all.allow(bool(faults))
+
+    async def add(self, kind: str) -> None:
+        with self._problem.catching():
+            known = (await asyncio.to_thread(self._session.monitor.picture)).names()
+            FormDialog(self._session, cluster_forms.add_fault(kind, known), self._refresh)
+
+    async def split(self) -> None:
+        async def ordered() -> None:
+            ui.notify("The split is ordered; the Cluster page shows its progress")
+
+        with self._problem.catching():
+            picture = await asyncio.to_thread(self._session.monitor.picture)
+            FormDialog(self._session, cluster_forms.split_partition(picture.splittable()), ordered)
+
+    async def _clear(self, id_: int | None) -> None:
+        self._code.show(action := cluster_forms.clear_faults(id_))
+        with self._problem.catching():
+            await perform(self._session, action)
+        await self._refresh()
+
+
+class _RequestList:
+    def __init__(self, session: ConsoleSession) -> None:
+        self._tail = RequestTail(session.requests)
+        self._paused = False
+        with card("Live requests"):
+            with box("line"):
+                self._table = text_field("Only this table").on_value_change(self._filter)
+                self._errors = ui.checkbox("Only errors").props("dense").on_value_change(self._filter)
+                self._pause = ActionButton("Pause", self._switch_pause, "push")
+            self._grid = CellGrid(
+                ("Time (UTC)", "Operation", "Table", "Status", "Error"),
+                "Requests appear here while this page is visible.",
+                figures=("ms",),
+                page_rows=12,
+                row_of=request_row,
+                on_pick=lambda message: show_document("Error", message),
+            )
+            self._missed = text("Some requests were missed.", "muted small")
+            self._code = CodePanel(session.options, expanded=False)
+        self._filter()
+
+    def read(self) -> list[RequestRecord]:
+        if not self._paused:
+            self._tail.poll(self._table.value.strip(), errors=bool(self._errors.value))
+        return self._tail.records
+
+    def show(self, records: list[RequestRecord]) -> None:
+        table, errors = self._table.value.strip(), bool(self._errors.value)
+        self._grid.show(each for each in records if matches(each, table, errors=errors))
+        self._missed.visible = self._tail.missed
+
+    def _filter(self) -> None:
+        options = [f"--table={table}"] if (table := self._table.value.strip()) else []
+        self._code.show_command("requests", *options, *(["--errors"] if self._errors.value else []))
+        self.show(self._tail.records)
+
+    def _switch_pause(self) -> None:
+        self._paused = not self._paused
+        self._pause.text = "Resume" if self._paused else "Pause"
