@@ -15,7 +15,7 @@ from trizone.client.target import parse_endpoint
 from trizone.cluster.faults.model import Fault, FaultError, FaultStatus
 from trizone.errors import ClientError
 
-__all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "LeaderOf", "RequestScope"]
+__all__ = ["Fault", "FaultError", "FaultHandle", "FaultStatus", "Faults", "RequestScope"]
 
 
 class RequestScope(TypedDict, total=False):
@@ -29,14 +29,6 @@ class RequestScope(TypedDict, total=False):
     key: Mapping[str, Any]
     next: int
     seconds: float
-
-
-class LeaderOf(TypedDict, total=False):
-    """The node that leads most partitions of `table` or of its global `index`, or the partition with `key`."""
-
-    table: str
-    index: str
-    key: Mapping[str, Any]
 
 
 class FaultHandle:
@@ -180,15 +172,32 @@ class Faults:
         """Split each partition of the table, or the one with `key`. Its shard closes and gets two children."""
         self.add("split-shards", table=table, key=key)
 
-    def kill(self, node: str | None = None, *, seconds: float | None = None, **leader: Unpack[LeaderOf]) -> FaultHandle:
-        """Stop a storage node, or the leader of a `table`, as a crash would. It starts again when the fault ends."""
-        return self.add("kill", node=node, seconds=seconds, **leader)
+    def kill(
+        self,
+        node: str | None = None,
+        *,
+        table: str | None = None,
+        index: str | None = None,
+        key: Mapping[str, Any] | None = None,
+        seconds: float | None = None,
+    ) -> FaultHandle:
+        """Stop a storage node as a crash would. It starts again when the fault ends.
+
+        In place of `node`: the one that leads most partitions of `table` or of its global `index`, or that of `key`.
+        """
+        return self.add("kill", node=node, table=table, index=index, key=key, seconds=seconds)
 
     def freeze(
-        self, node: str | None = None, *, seconds: float | None = None, **leader: Unpack[LeaderOf]
+        self,
+        node: str | None = None,
+        *,
+        table: str | None = None,
+        index: str | None = None,
+        key: Mapping[str, Any] | None = None,
+        seconds: float | None = None,
     ) -> FaultHandle:
-        """Suspend a storage node, or the leader of a `table`: its connections stay open, and it sends nothing."""
-        return self.add("freeze", node=node, seconds=seconds, **leader)
+        """Suspend a storage node, named as for `kill`: its connections stay open, and it sends nothing."""
+        return self.add("freeze", node=node, table=table, index=index, key=key, seconds=seconds)
 
     def restart(self, node: str) -> None:
         """Start a storage node on its data, after killing it if it runs. This ends its kill and freeze faults."""
