@@ -11,15 +11,15 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import msgspec
 from msgspec.structs import replace
 
-from trizone.cluster.monitoring import request_feed
+from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError, TableLockedError
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
@@ -27,6 +27,7 @@ from trizone.dynamo.errors import ApiError, in_doubt, internal, overloaded, unkn
 from trizone.dynamo.table import Table
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.permissions import Arns
+from trizone.router.admin.call_tap import CallTap, record_usage
 from trizone.router.admin.request_records import shortened, tables_of
 from trizone.router.admin.routes import AdminRoute
 from trizone.router.api import Api, ApiProtocol, Operation, Planner, operations_by_name, operations_by_target
@@ -116,6 +117,7 @@ class Gateway:
         self._deadline_seconds = min(settings.retry_seconds, REQUEST_TIME_MAX) if settings else REQUEST_TIME_MAX
         self._prefix = _base32(context.random.bytes(16)).ljust(REQUEST_ID_LENGTH - len(str(FIRST_NUMBER)), "0")
         self._feed = request_feed.RequestFeed(self._prefix, self._clock)
+        self._usage = usage_feed.UsageFeed(self._prefix, self._clock)
         self._unsupported = UnsupportedOperations()
         self._numbers = count(FIRST_NUMBER)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -141,6 +143,8 @@ class Gateway:
             journey.body = body = journey.protocol.decode(received, operation.shape)
             operation.shape.validate(body)
             journey.context = self._context_of(received, operation, account, caller)
+            if self._usage.watched and operation.spec.members is not None:
+                journey.context.executor = cast(Executor, CallTap(self._executor))
             if (faults := self._faults) is not None and faults.active:
                 journey.plan = faults.wrap(operation, journey.drop_reply)
             else:
@@ -220,7 +224,8 @@ class Gateway:
         respond(answer)
 
     async def _serve_feed(self, request: HttpRequest) -> bytes:
-        return msgspec.json.encode(self._feed.poll(request.target))
+        feed = self._usage if request.target.startswith(usage_feed.PATH.encode()) else self._feed
+        return msgspec.json.encode(feed.poll(request.target))
 
     # --- the stages, in order ---
 
@@ -269,7 +274,7 @@ class Gateway:
     def _run(self, plan: Plan, journey: _RequestHandler) -> None:
         if isinstance(plan, Single):
             journey.reply = plan.reply
-            self._executor.submit(plan.call, journey.done)
+            journey.context.executor.submit(plan.call, journey.done)
         elif isinstance(plan, Immediate):
             journey.succeed(plan.body)
         else:
@@ -435,6 +440,8 @@ class _RequestHandler:
             gateway._slow_log.add(self._began + seconds, partial(self._slow_line, answer.status, error, seconds))
         if gateway._feed.watched:
             self._record(answer, error, message, seconds + received.waited)
+        if gateway._usage.watched and hasattr(self, "context"):
+            record_usage(gateway._usage, self.operation, self.body, self.context, error)
         self._respond(answer)
 
     def _record(self, answer: HttpResponse, error: str, message: str, seconds: float) -> None:

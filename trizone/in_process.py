@@ -22,7 +22,7 @@ import uvloop
 
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
-from trizone.cluster.configuration import implied_by, problem_text
+from trizone.cluster.configuration import ADVISE_VARIABLE, implied_by, problem_text
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -147,6 +147,7 @@ class Cluster:
         self._addresses: dict[str, str] = {}
         self._turn = asyncio.Lock()
         self._stack = contextlib.AsyncExitStack()
+        self._reporting = contextlib.ExitStack()
         self._services: Services
 
     @property
@@ -256,8 +257,16 @@ class Cluster:
 
     def reset(self) -> None:
         """Start over without tokens, faults, triggers, stacks or tables but the seed's. Clients stay valid."""
+        self._reporting.close()
         self._command(self._replace_services)
         self._load_seed()
+        self._report_usage()
+
+    def _report_usage(self) -> None:
+        if address := os.environ.get(ADVISE_VARIABLE):
+            from trizone.client.usage_watch import forwarding
+
+            self._reporting.enter_context(forwarding([self._router_client(each) for each in self.regions], address))
 
     def _load_seed(self) -> None:
         if self._seed is None:
@@ -270,10 +279,10 @@ class Cluster:
             except CommandError as error:
                 raise ValueError(str(error)) from None
 
-    def _router_client(self) -> RouterClient:
-        key, secret = self._credentials or ("any", "any")
-        variables = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": self.region}
-        return RouterClient(parse_endpoint(self.endpoint), variables | {"AWS_SESSION_TOKEN": ""})
+    def _router_client(self, region: str = "") -> RouterClient:
+        (key, secret), region = self._credentials or ("any", "any"), region or self.region
+        variables = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": region}
+        return RouterClient(parse_endpoint(self.endpoint_in(region)), variables | {"AWS_SESSION_TOKEN": ""})
 
     def _with_triggers(self, use: Callable[[RouterTriggers], _Result]) -> _Result:
         async def work() -> _Result:
@@ -300,12 +309,14 @@ class Cluster:
         self._endpoint = self._started.result(START_S * len(self.regions))
         try:
             self._load_seed()
+            self._report_usage()
         except BaseException:
             self.close()
             raise
 
     def close(self) -> None:
         """Stop it and remove its data."""
+        self._reporting.close()
         self._endpoint = None
         if self._loop is not None and self._stop is not None:
             with contextlib.suppress(RuntimeError):  # the loop has ended by itself

@@ -20,7 +20,12 @@ PARENT_VARIABLE = "TRIZONE_PARENT"
 """Set by the launcher for its children; no setting."""
 GATE_VARIABLE = "TRIZONE_GATE"
 """Set by the launcher for its routers: see `launcher.seed.EndpointGate`."""
-_NO_SETTINGS = (PARENT_VARIABLE, GATE_VARIABLE, START_VARIABLE, CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE)
+ADVISE_VARIABLE = "TRIZONE_ADVISE"
+"""Set by `trizone design advise` for its command: the socket to which each `trizone.Cluster` reports."""
+_NO_SETTINGS = (
+    *(PARENT_VARIABLE, GATE_VARIABLE, ADVISE_VARIABLE),
+    *(START_VARIABLE, CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE),
+)
 
 _ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TCP|UDP)(_\w+)?)$")
 """Variables that Kubernetes and Docker set for other services, whose names may start with "trizone"."""

@@ -208,8 +208,7 @@ def _model_table(walk: Walk) -> FileRows:
         if member == "TableData":
             yield from walk.each(walk.item, name)
         elif member == "TableFacets":
-            facets = (each for _ in text.elements() for each in walk.only("tabledata"))
-            yield from (row for _ in facets for row in walk.each(walk.item, name))
+            yield from (row for _ in text.elements() for row in _facet(walk, name))
         else:
             texts[member] = text.value()
 
@@ -221,6 +220,14 @@ def _model_table(walk: Walk) -> FileRows:
         return found
 
     yield from walk.define(request)
+
+
+def _facet(walk: Walk, table: str) -> FileRows:
+    name = string_at(walk.text.outline().get("FacetName", "")) if walk.text.peek() == "{" else ""
+    for _ in walk.only("tabledata"):
+        for row in walk.each(walk.item, table):
+            row.facet = name
+            yield row
 
 
 def _lists(walk: Walk, _: Outline) -> FileRows:

@@ -73,6 +73,8 @@ class FileRow(msgspec.Struct):
     """The table that the file names for this row."""
     request: tuple[str, dict[str, Any]] | None = None
     """An operation and its input without the table, for a write that no batch can make. `item` is its item or key."""
+    facet: str = ""
+    """In a NoSQL Workbench model."""
 
 
 class Findings(msgspec.Struct):

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 
 from trizone.client import connect
@@ -47,7 +47,7 @@ def run_scenario(scenario: Scenario, command: Sequence[str], port: int) -> Scena
             raise CommandError(f"Port {port} cannot be used: {error.strerror}.") from None
         threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
         stack.callback(proxy.shutdown)
-        with _running(command, proxy.endpoint, cluster.region) as program:
+        with running_program(command, proxy.endpoint, cluster.region) as program:
             timeline.follow(program, proxy)
             _await_open_calls(program, proxy, timeline.ended)
             exit_code, stopped = program.poll(), time.monotonic()
@@ -133,14 +133,18 @@ def _await_open_calls(program: subprocess.Popen[bytes], proxy: RecordingProxy, b
 
 
 @contextmanager
-def _running(command: Sequence[str], endpoint: str, region: str) -> Iterator[subprocess.Popen[bytes]]:
+def running_program(
+    command: Sequence[str], endpoint: str, region: str, variables: Mapping[str, str] = {}, stdout: int | None = None
+) -> Iterator[subprocess.Popen[bytes]]:
     """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") or name in _KEPT}
     environment |= {f"AWS_ENDPOINT_URL{service}": endpoint for service in ("", "_DYNAMODB", "_DYNAMODB_STREAMS")}
     environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
-    environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+    environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", **variables}
     try:
-        program = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
+        program = subprocess.Popen(
+            command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True
+        )
     except OSError as error:
         raise CommandError(f"{command[0]} cannot be started: {error.strerror}.") from None
     try:

@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import argparse
+from contextlib import suppress
 from pathlib import Path
 
+from trizone.cli.stacks.commands import FILE_HELP, add_template_options
+from trizone.client import connect
+from trizone.client.target import DATA_DEFAULT, add_target, locate
+from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between
 
 LOAD_S = 10
+SCALE_MAX = 1e9
 
 
 def add_design_commands(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -15,12 +21,32 @@ def add_design_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     design = commands.add_parser("design", help="try a data model: its keys, access patterns, load and cost")
     actions = design.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
 
+    init = actions.add_parser("init", help="write a design file from a model, a template or live tables")
+    init.add_argument(
+        "source", type=Path, nargs="?", metavar="SOURCE", help=f"a NoSQL Workbench model, a schema file, {FILE_HELP}"
+    )
+    init.add_argument("--table", action="append", default=[], metavar="NAME", help="or: a live table; may be repeated")
+    init.add_argument("-o", "--output", type=Path, metavar="FILE", help="where the design goes (standard output)")
+    init.add_argument("--force", action="store_true", help="replace FILE if it exists")
+    add_template_options(init)
+    add_target(init)
+    init.set_defaults(run=_init)
+
     check = actions.add_parser("check", help="run a design file's access patterns on a temporary cluster")
     check.add_argument("file", type=Path, metavar="FILE", help="the design (TOML)")
     check.add_argument("--load", action="store_true", help="also run the patterns' rates under DynamoDB's limits")
     check.add_argument("--seconds", type=number_between(2, 600), metavar="N", help=f"of --load ({LOAD_S})")
     _add_report_options(check)
     check.set_defaults(run=_check)
+
+    advise = actions.add_parser("advise", help="make the same report from the requests of a cluster or a program")
+    advise.add_argument("program", nargs="*", metavar="COMMAND", help="after --: run this against a temporary cluster")
+    advise.add_argument("--seconds", type=number_between(1, 10**7), metavar="N", help="watch so long (until Ctrl-C)")
+    advise.add_argument("--scale", type=_scale, metavar="N", help="multiply the observed rates")
+    advise.add_argument("--prices", type=Path, metavar="FILE", help="a TOML file with [prices], such as a design")
+    _add_report_options(advise)
+    add_target(advise)
+    advise.set_defaults(run=_advise)
 
 
 def _add_report_options(action: Parser) -> None:
@@ -33,3 +59,37 @@ def _check(arguments: argparse.Namespace) -> int:
 
     load_s = arguments.seconds or (LOAD_S if arguments.load else 0)
     return check(arguments.file, load_s, strict=arguments.strict, as_json=arguments.json)
+
+
+def _init(arguments: argparse.Namespace) -> int:
+    if (arguments.source is None) == (not arguments.table):
+        raise CommandError("Give either a file as SOURCE, or the name of a live table with --table.")
+    if arguments.source and _names_a_cluster(arguments):
+        raise CommandError("A file needs no cluster; to read a live table, give --table instead of SOURCE.")
+    from trizone.cli.design.drafting import init
+
+    return init(arguments)
+
+
+def _advise(arguments: argparse.Namespace) -> int:
+    if arguments.program and (arguments.seconds or _names_a_cluster(arguments)):
+        raise CommandError("A command gets a temporary cluster and runs to its end; name no cluster and no --seconds.")
+    if arguments.program and arguments.program[0].startswith(("http://", "https://")):
+        raise CommandError("To watch a cluster, give its URL with --endpoint.")
+    from trizone.cli.design.advising import AdviceOptions, advise_on_cluster, advise_on_command, read_prices
+
+    options = AdviceOptions(read_prices(arguments.prices), arguments.scale, arguments.strict, arguments.json)
+    if arguments.program:
+        return advise_on_command(arguments.program, options)
+    return advise_on_cluster(connect(locate(arguments)).routers, arguments.seconds, options)
+
+
+def _names_a_cluster(arguments: argparse.Namespace) -> bool:
+    return bool(arguments.data is not DATA_DEFAULT or arguments.port or arguments.config or arguments.endpoint)
+
+
+def _scale(text: str) -> float:
+    with suppress(ValueError):
+        if 0 < float(text) <= SCALE_MAX:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a number above 0 and up to {SCALE_MAX:,.0f}")

@@ -63,7 +63,7 @@ def checked_schema(content: Any, place: str) -> Schema:
     try:
         return schema_of(content)
     except (ValueError, ApiError) as error:
-        raise CommandError(f"The schema {path} is not valid: {error}.") from None
+        raise CommandError(f"The schema {path} is not valid: {printable(str(error))}.") from None
     except (LookupError, TypeError, AttributeError, RecursionError):
         raise CommandError(f"{path} is neither the output of DescribeTable nor the input of CreateTable.") from None
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import deque
 from itertools import islice
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 import msgspec
 
@@ -19,6 +19,7 @@ PATH: Final = "/trizone/requests/"
 RECORDS_MAX: Final = 5_000
 WATCH_SECONDS: Final = 10.0
 """Recording stops this long after the last poll."""
+_Record = TypeVar("_Record")
 
 
 class RequestRecord(msgspec.Struct, frozen=True):
@@ -34,14 +35,13 @@ class RequestRecord(msgspec.Struct, frozen=True):
     request_id: str
 
 
-class FeedPage(msgspec.Struct, frozen=True):
-    """The requests since a cursor. `skipped` were overwritten; after a `gap` an unknown number was never recorded."""
+class FeedPosition(msgspec.Struct, frozen=True):
+    """Of a page. `skipped` requests were overwritten; after a `gap` an unknown number was never recorded."""
 
     feed: str
     next: int
     skipped: int
     gap: bool
-    requests: list[RequestRecord]
 
     @property
     def cursor(self) -> str:
@@ -49,10 +49,16 @@ class FeedPage(msgspec.Struct, frozen=True):
         return f"{self.feed}-{self.next}"
 
 
-class RequestFeed:
-    """A ring of records. `name` is alphanumeric and differs for each start of each router."""
+class FeedPage(FeedPosition, frozen=True):
+    """The requests since a cursor."""
 
-    def __init__(self, name: str, clock: Clock) -> None:
+    requests: list[RequestRecord]
+
+
+class RecordRing(Generic[_Record]):
+    """The latest records, up to a total weight. `name` is alphanumeric and differs for each start of each router."""
+
+    def __init__(self, name: str, clock: Clock, weight_max: int = RECORDS_MAX) -> None:
         self.watched = False
         self._name = name
         self._cursor = re.compile(rf"{name}-([0-9]{{1,18}})".encode())
@@ -60,20 +66,32 @@ class RequestFeed:
         self._until = 0.0
         self._count = 0
         self._resumed_at = 0
-        self._records: deque[RequestRecord] = deque(maxlen=RECORDS_MAX)
+        self._room = weight_max
+        self._records: deque[tuple[_Record, int]] = deque()
 
-    def add(self, record: RequestRecord) -> None:
+    def add(self, record: _Record, weight: int = 1) -> None:
         """Record a request. Call it only while `watched`."""
         self._count += 1
-        self._records.append(record)
+        self._records.append((record, weight))
+        self._room -= weight
         if self._clock.boottime() > self._until:
             self.watched, self._resumed_at = False, self._count
-            self._records.clear()
+        while self._records and (self._room < 0 or not self.watched):
+            self._room += self._records.popleft()[1]
 
-    def poll(self, cursors: bytes) -> FeedPage:
-        """The requests after this feed's cursor; none for a watcher that has no cursor yet."""
+    def _since(self, cursors: bytes) -> tuple[tuple[str, int, int, bool], list[_Record]]:
+        """A `FeedPosition`'s members, and the records after this ring's cursor; none for a watcher without one."""
         self.watched, self._until = True, self._clock.boottime() + WATCH_SECONDS
         found = self._cursor.search(cursors)
         after = min(int(found[1]), self._count) if found else self._count
-        records = list(islice(reversed(self._records), self._count - after))[::-1]
-        return FeedPage(self._name, self._count, self._count - after - len(records), after < self._resumed_at, records)
+        records = [record for record, _ in islice(reversed(self._records), self._count - after)][::-1]
+        return (self._name, self._count, self._count - after - len(records), after < self._resumed_at), records
+
+
+class RequestFeed(RecordRing[RequestRecord]):
+    """For `trizone requests` and the console."""
+
+    def poll(self, cursors: bytes) -> FeedPage:
+        """The requests after this feed's cursor."""
+        position, records = self._since(cursors)
+        return FeedPage(*position, records)

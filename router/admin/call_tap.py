@@ -1,0 +1,71 @@
+"""The tap through which the feed of `trizone design advise` sees a request's calls to storage nodes."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from trizone.cluster.monitoring.usage_feed import UsageFeed, UsageRecord
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.router.api import Operation
+from trizone.router.context import RequestContext
+
+if TYPE_CHECKING:
+    from trizone.cluster.requests.executor import Executor
+
+_Result: TypeAlias = storage_pb2.Reply | ApiError
+_log = logging.getLogger(__name__)
+
+
+class CallTap:
+    """Stands for the executor in one request, and keeps the replies to its calls. Writes report their index units."""
+
+    def __init__(self, executor: Executor) -> None:
+        self._executor = executor
+        self.replies: list[tuple[Call, storage_pb2.Reply]] = []
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._executor, name)
+
+    def submit(self, call: Call, done: Callable[[_Result], None]) -> None:
+        """As the executor's."""
+        self._executor.submit(_in_full(call), lambda result: done(self._kept(call, result)))
+
+    async def call(self, call: Call) -> storage_pb2.Reply:
+        """As the executor's."""
+        self._kept(call, reply := await self._executor.call(_in_full(call)))
+        return reply
+
+    async def call_all(self, calls: Sequence[Call]) -> list[_Result]:
+        """As the executor's."""
+        return list(map(self._kept, calls, await self._executor.call_all(list(map(_in_full, calls)))))
+
+    def _kept(self, call: Call, result: _Result) -> _Result:
+        if not isinstance(result, ApiError) and not call.table.internal:
+            self.replies.append((call, result))
+        return result
+
+
+def _in_full(call: Call) -> Call:
+    call.brief = False
+    return call
+
+
+def record_usage(
+    feed: UsageFeed, operation: Operation, body: dict[str, Any], context: RequestContext, error: str
+) -> None:
+    """Add an answered request to the feed, if its calls were tapped. It never raises."""
+    tap: object = context.executor
+    if not isinstance(tap, CallTap):
+        return
+    try:
+        from trizone.router.admin.table_accesses import accesses_of
+
+        accesses = accesses_of(operation, body, tap.replies, context.executor.topology, has_failed=bool(error))
+    except Exception:  # the client must still get its answer
+        _log.exception("the request's usage is unknown", extra={"request_id": context.request_id})
+        accesses = []
+    feed.record(UsageRecord(context.clock.wall(), [each for _, each in accesses]), [table for table, _ in accesses])

@@ -1,0 +1,77 @@
+"""`trizone design init`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections import Counter
+from pathlib import Path
+
+from trizone.cli.design.sources import FileSource, live_table
+from trizone.client import connect
+from trizone.client.stacks import StackSource
+from trizone.client.target import locate
+from trizone.design.drafts.draft import TABLES_MAX, Draft, TableSource
+from trizone.design.file.reading import FILE_BYTES_MAX
+from trizone.design.model import DesignError
+from trizone.errors import CommandError
+from trizone.local.terminal import counted, printable
+
+
+def init(arguments: argparse.Namespace) -> int:
+    """Write the design; the exit code is 1 if a part of the source was skipped. Raises CommandError and ClientError."""
+    output: Path | None = None if arguments.output == Path("-") else arguments.output
+    if output and os.path.lexists(output) and not arguments.force:
+        raise _exists(output)
+    if output and arguments.source and os.path.realpath(output) == os.path.realpath(arguments.source):
+        raise CommandError(printable(f"{output} is the source; name another file."))
+    tables, is_incomplete = _tables(arguments)
+    if len(tables) > TABLES_MAX:
+        raise CommandError(f"A design may have {TABLES_MAX} tables, and these are {len(tables)}.")
+    if (most := Counter(each.table.name for each in tables).most_common(1)[0])[1] > 1:
+        raise CommandError(f"Two tables have the name {most[0]}.")
+    try:
+        draft = Draft(tables)
+    except DesignError as error:
+        raise CommandError(printable(f"{'.'.join(map(str, error.path[:2]))}: {error}".removeprefix(": "))) from None
+    for note in draft.notes:
+        _warn(note)
+    if len(content := draft.text.encode()) > FILE_BYTES_MAX:
+        raise CommandError(f"The design would exceed {FILE_BYTES_MAX >> 20} MB; take fewer tables at once.")
+    if output is None:
+        sys.stdout.flush()
+        sys.stdout.buffer.write(content)  # TOML is UTF-8, whatever the terminal's encoding
+    else:
+        _write(output, content, replaces=arguments.force)
+        print(printable(f"Wrote {counted(len(tables), 'table')} to {output}. Run trizone design check on it."))
+    return int(is_incomplete)
+
+
+def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
+    if arguments.source:
+        options = arguments.name, dict(arguments.parameter), arguments.stage, arguments.cdk_stack
+        source = FileSource(StackSource(arguments.source, *options), _warn)
+        return source.tables(), source.incomplete
+    if arguments.name or arguments.parameter or arguments.stage or arguments.cdk_stack:
+        raise CommandError("--name, --parameter, --stage and --cdk-stack are for a template, not for --table.")
+    with connect(locate(arguments)).api() as client:
+        return [live_table(client, name) for name in dict.fromkeys(arguments.table)], False
+
+
+def _write(path: Path, content: bytes, *, replaces: bool) -> None:
+    try:
+        with path.open("wb" if replaces else "xb") as file:
+            file.write(content)
+    except FileExistsError:
+        raise _exists(path) from None
+    except OSError as error:
+        raise CommandError(printable(f"{path} cannot be written: {error.strerror}.")) from None
+
+
+def _exists(path: Path) -> CommandError:
+    return CommandError(printable(f"{path} exists; add --force to replace it."))
+
+
+def _warn(text: str) -> None:
+    print(printable(text), file=sys.stderr)

@@ -1,0 +1,201 @@
+"""Reads the tables for `trizone design init`, with the readers of `table import` and `stack`."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from trizone.cli.table_files.options import ImportOptions
+from trizone.cli.table_files.reading import file_rows
+from trizone.cli.table_files.schema import Schema, checked_schema, schema_of
+from trizone.client.router_client import RouterClient
+from trizone.client.stacks import StackSource
+from trizone.design.drafts.draft import ITEMS_MAX, TableSource
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.keys import row_key
+from trizone.dynamo.table import Table, Throughput
+from trizone.dynamo.values import Item, canonical_item
+from trizone.errors import CommandError
+from trizone.formats.rows import FileRow, Findings
+from trizone.local.terminal import printable
+from trizone.router.jobs.bulk_writes import put_of
+from trizone.router.stacks.model import Definition, PropertyError
+from trizone.router.stacks.table_definition import define_global_table, define_table, ttl_attribute
+from trizone.router.stacks.table_requests import create_request
+from trizone.templates import kinds
+from trizone.templates.errors import TemplateError
+from trizone.templates.files.loading import LoadOptions, load
+from trizone.templates.stack import StackScope, StackTemplate
+
+SOURCE_BYTES_MAX: Final = 64 << 20
+SEGMENTS: Final = 50
+SAMPLE_BYTES: Final = 8 << 20
+REGION: Final = "us-east-1"
+_DEFINITION: Final = re.compile(rb'"(DataModel|KeySchema)"', re.IGNORECASE)
+_TEMPLATE: Final = re.compile(rb"AWS::(DynamoDB|Serverless)::")
+
+
+class FileSource:
+    """`report` gets a line for each warning. It is `incomplete` if something in the file was skipped."""
+
+    def __init__(self, source: StackSource, report: Callable[[str], None]) -> None:
+        self._source, self._path, self._report = source, source.path, report
+        self.incomplete = False
+
+    def tables(self) -> list[TableSource]:
+        """At least one. Raises CommandError."""
+        try:
+            found = self._from_model() if self._is_model() else list(self._from_template())
+        except OSError as error:
+            raise CommandError(printable(f"{error.filename or self._path} cannot be read: {error.strerror}.")) from None
+        except TemplateError as error:
+            others = " It is no NoSQL Workbench model or schema file either." * ("not a template" in error.reason)
+            raise CommandError(printable(f"{error}{others}")) from None
+        if not found:
+            raise CommandError(printable(f"{self._path} defines no table."))
+        return found
+
+    def _is_model(self) -> bool:
+        if self._path.is_dir():
+            return False
+        if self._path.stat().st_size > SOURCE_BYTES_MAX or not self._path.is_file():
+            raise CommandError(
+                printable(f"{self._path} must be a regular file of at most {SOURCE_BYTES_MAX >> 20} MB.")
+            )
+        content = self._path.read_bytes().replace(b"\0", b"")
+        return b'"DataModel"' in content or bool(_DEFINITION.search(content) and not _TEMPLATE.search(content))
+
+    def _from_model(self) -> list[TableSource]:
+        source, findings, rows = self._source, Findings(), defaultdict[str, list[FileRow]](list)
+        if source.name or source.parameters or source.stage or source.cdk_stack:
+            raise CommandError(printable(f"{self._path} is no template, so it takes no name, parameter or stage."))
+        errors: list[FileRow] = []
+        with self._path.open("rb") as file:
+            for row in file_rows(file, "DYNAMODB_JSON", ImportOptions(), findings, (), {}):
+                if row.error and len(errors) < ITEMS_MAX:
+                    errors.append(row)
+                elif not row.error and not row.deleted and len(rows[row.table]) <= ITEMS_MAX:
+                    rows[row.table].append(row)
+        if errors and not findings.definitions:
+            raise CommandError(printable(f"{self._path}:{errors[0].line}: {errors[0].error[:500]}."))
+        for row in errors:
+            self._skip(row.line, row.error)
+        for line, text in findings.notes.values():
+            self._report(f"{self._path}:{line}: {text}")
+        found = []
+        for name, definition in findings.definitions.items():
+            table = _table(name or self._path.stem, checked_schema(definition, str(self._path)))
+            found.append(self._with_items(table, rows[name] or (rows[""] if len(findings.definitions) == 1 else [])))
+        return found
+
+    def _with_items(self, table: Table, rows: list[FileRow]) -> TableSource:
+        kept: dict[bytes, FileRow] = {}
+        if len(rows) > ITEMS_MAX:
+            self._report(f"{self._path}: Only the first {ITEMS_MAX:,} items of {table.name} are read.")
+        for row in rows[:ITEMS_MAX]:
+            try:
+                key = put_of(table, row.item).key
+            except ApiError as error:
+                self._skip(row.line, f"The item is left out: {error.message}")
+                continue
+            if key in kept and kept[key].item != row.item:
+                self._report(f"{self._path}:{row.line}: The item replaces that of line {kept[key].line}, with its key.")
+            row.facet = row.facet or kept.get(key, row).facet
+            kept[key] = row
+        return TableSource(
+            table, [canonical_item(row.item) for row in kept.values()], [row.facet for row in kept.values()]
+        )
+
+    def _skip(self, line: int, text: str) -> None:
+        self.incomplete = True
+        self._report(f"{self._path}:{line}: {text[:500]}")
+
+    def _from_template(self) -> Iterator[TableSource]:
+        """A table without a name gets its logical id."""
+        source = self._source
+        options = LoadOptions(source.cdk_stack, source.stage, parameters=source.parameters, environment=os.environ)
+        loaded = load(source.path, options)
+        scope = StackScope(source.name or loaded.name, loaded.region or REGION, options.account_id)
+        template = StackTemplate(loaded.document, scope, loaded.parameters)
+        triggers = [
+            each.logical_id for each in (*template.resources.values(), *template.skipped) if each.type == kinds.MAPPING
+        ]
+        for warning in (*template.warnings, *(f"The parameter {each} is not used." for each in template.unused)):
+            if not any(f": {name}{end}" in warning for name in triggers for end in ".:"):
+                self._report(warning)
+        for logical_id, resource in template.resources.items():
+            if resource.type in (kinds.TABLE, kinds.GLOBAL_TABLE):
+                try:
+                    wanted = _definition(resource.type, template.properties(logical_id, lambda name, _: name), scope)
+                except PropertyError as error:
+                    raise template.error(str(error), logical_id, *error.path) from None
+                name = wanted.get("TableName", logical_id)
+                schema = checked_schema(create_request(_valid_name(name), wanted), f"of {logical_id} in {source.path}")
+                yield TableSource(_table(name, schema._replace(ttl_attribute=ttl_attribute(wanted))))
+
+
+def _definition(kind: str, properties: dict[str, Any], scope: StackScope) -> Definition:
+    """A global table may have no replica in the stack's region, which nobody has named here."""
+    if kind == kinds.TABLE:
+        return define_table(properties, {})
+    replicas = properties.get("Replicas")
+    regions = [each.get("Region") for each in replicas if isinstance(each, dict)] if isinstance(replicas, list) else []
+    return define_global_table(
+        properties, {}, scope.region if scope.region in regions or not regions else str(regions[0])
+    )
+
+
+def _valid_name(name: str) -> str:
+    return re.sub("[^A-Za-z0-9_.-]", "_", name).ljust(3, "_")[:255]
+
+
+def _table(name: str, schema: Schema) -> Table:
+    request, units = schema.request, schema.request.get("ProvisionedThroughput", {})
+    return replace(
+        schema.table,
+        name=_valid_name(name),
+        billing="PROVISIONED" if units else "PAY_PER_REQUEST",
+        throughput=Throughput(units.get("ReadCapacityUnits", 0), units.get("WriteCapacityUnits", 0)),
+        ttl_attribute=schema.ttl_attribute or schema.specified_ttl,
+        table_class=request.get("TableClass", ""),
+    )
+
+
+def live_table(client: RouterClient, name: str) -> TableSource:
+    """Raises CommandError and ApiError."""
+    try:
+        described = client.call("DescribeTable", TableName=name)
+    except ApiError as error:
+        if error.type == "ResourceNotFoundException":
+            raise CommandError(printable(f"There is no table {name}."), code=1) from None
+        raise
+    count, size = (described["Table"].get(member, 0) for member in ("ItemCount", "TableSizeBytes"))
+    table = _table(
+        described["Table"]["TableName"], schema_of(described | client.call("DescribeTimeToLive", TableName=name))
+    )
+    wanted = min(ITEMS_MAX, max(SEGMENTS, SAMPLE_BYTES * max(1, count) // max(1, size)))
+    found = _spread_sample(client, table, wanted) if count > wanted else _start(client, table, wanted)
+    items = {row_key(table.keys, table.attribute_types, item): canonical_item(item) for item in found}
+    return TableSource(table, list(items.values()), [""] * len(items), max(count, len(items)))
+
+
+def _start(client: RouterClient, table: Table, wanted: int, **segment: int) -> list[Item]:
+    return list(islice(client.listed("Scan", "Items", "Key", TableName=table.name, Limit=wanted, **segment), wanted))
+
+
+def _spread_sample(client: RouterClient, table: Table, wanted: int) -> Iterator[Item]:
+    """The start of each segment. Where that ends inside its first item collection, half comes from the other end."""
+    share = wanted // SEGMENTS
+    for segment in range(SEGMENTS):
+        items, name = _start(client, table, share, Segment=segment, TotalSegments=SEGMENTS), table.keys.hash[0]
+        if len(items) == share > 1 and items[0][name] == items[-1][name]:
+            condition = {name: {"ComparisonOperator": "EQ", "AttributeValueList": [items[0][name]]}}
+            request = {"TableName": table.name, "KeyConditions": condition, "ScanIndexForward": False}
+            items[-(share // 2) :] = client.call("Query", Limit=share // 2, **request)["Items"]
+        yield from items

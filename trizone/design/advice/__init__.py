@@ -1,0 +1,1 @@
+"""`trizone design advise`: how real requests use their tables."""

@@ -1,0 +1,1 @@
+"""`trizone design init`: a first design of existing tables."""

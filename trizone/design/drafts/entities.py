@@ -1,0 +1,50 @@
+"""Sorts a table's items into entities: by facet, by an attribute that names their type, or by their keys' prefixes."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from typing import Final
+
+from trizone.dynamo.table import KeySchema
+from trizone.dynamo.values import Item
+
+ENTITIES_MAX: Final = 20
+NAME_LENGTH_MAX: Final = 60
+_TYPE_NAMES: Final = ("entitytype", "entity", "itemtype", "recordtype", "objecttype", "typename", "et", "edbe", "type")
+"""Without case and underscores, the most telling first. `_et` is DynamoDB-Toolbox's, and `__edb_e__` ElectroDB's."""
+_PREFIX: Final = re.compile(r"#?([^\W\d]+)[#|]")
+_WORD: Final = re.compile(r"#?([^\W\d]+)")
+
+
+def entities_in(items: Sequence[Item], facets: Sequence[str], keys: KeySchema) -> dict[str, list[Item]]:
+    """By a suggested name, which is empty for the items of no particular kind. `facets` has one for each item."""
+    for labels in (facets, _types(items), _prefixes(items, keys)):
+        if any(labels) and len(set(labels)) <= ENTITIES_MAX and (labels is facets or len(set(labels)) > 1):
+            found = defaultdict(list)
+            for label, item in zip(labels, items, strict=True):
+                found[label[:NAME_LENGTH_MAX]].append(item)
+            return dict(found)
+    return {"": list(items)}
+
+
+def _types(items: Sequence[Item]) -> list[str]:
+    counts = Counter(name for item in items for name, value in item.items() if "S" in value)
+    common = {re.sub("[_-]", "", name).lower(): name for name, count in counts.items() if 2 * count > len(items)}
+    name = next((common[each] for each in _TYPE_NAMES if each in common), "")
+    return [item.get(name, {}).get("S", "") for item in items]
+
+
+def _prefixes(items: Sequence[Item], keys: KeySchema) -> list[str]:
+    """Such as `order` for USER#1 / ORDER#7, and `profile` for USER#1 / PROFILE."""
+    pairs = []
+    for item in items:
+        first, last = (item[name].get("S", "") for name in (keys.attributes[0], keys.attributes[-1]))
+        owner = _PREFIX.match(first)
+        own = _PREFIX.match(last) or (_WORD.fullmatch(last) if owner and (last.isupper() or last[0:1] == "#") else None)
+        pairs.append(tuple(each[1].lower() if each else "" for each in (owner, own)))
+    owners = Counter(own for _, own in set(pairs))
+    return [
+        f"{owner}_{own}" if owner and own and own != owner and owners[own] > 1 else own or owner for owner, own in pairs
+    ]
