@@ -22,6 +22,7 @@ from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
 
 IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280", "faults-light-1280"}
+IN_DOCS |= {"lab-light-1280"}
 
 
 def create_tables(client: RouterClient) -> None:
@@ -60,8 +61,16 @@ def take_pictures(page: Page, url: str, folder: Path, *, everything: bool) -> No
                     page.set_viewport_size({"width": width, "height": 800})
                     page.emulate_media(color_scheme=theme)
                     page.wait_for_timeout(400)
-                    page.screenshot(path=folder / f"console-{name}{f'-{theme}-{width}' if everything else ''}.png")
+                    path = folder / f"console-{name}{f'-{theme}-{width}' if everything else ''}.png"
+                    page.screenshot(path=path, full_page=name == "lab")
 
+    visit(page, f"{url}/lab")
+    for label, option in (("Partition key", "storeId"), ("Sort key", "orderKey")):
+        page.locator(".q-select", has_text=label).click()
+        page.get_by_role("option", name=option).click()
+    page.get_by_role("heading", name="Design lab").click()
+    page.wait_for_selector(".lab[aria-busy=false] .over:has-text('1,050')")
+    capture("lab")
     for tab in ("overview", "stream", "backups", "capacity", "items"):
         visit(page, f"{url}/tables/orders/{tab}")
         if tab == "overview":

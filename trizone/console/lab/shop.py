@@ -61,7 +61,7 @@ class IndexChoice:
 class ShopChoice:
     """`shards` count only with a `suffix`."""
 
-    partition_key: str = "status"
+    partition_key: str
     sort_key: str = ""
     rate: int = ORDERS_PER_SECOND
     suffix: str = ""

@@ -7,9 +7,8 @@ from typing import NamedTuple
 
 from trizone.console.lab.inputs import counted
 from trizone.console.lab.outcomes import CACHED, LoadView, Tone, checked, write_loads
-from trizone.console.lab.shop import BY_CUSTOMER, BY_KEY, IN_PERIOD, ORDERS_PER_SECOND, QUERIES, ShopChoice
+from trizone.console.lab.shop import BY_CUSTOMER, BY_KEY, IN_PERIOD, ORDERS_PER_SECOND, QUERIES, TABLE_NAME, ShopChoice
 from trizone.design.prediction import Prediction
-from trizone.design.reads import AccessPlan
 from trizone.design.report import CostShare, DesignReport
 from trizone.design.usage import DesignFinding, PatternUse
 
@@ -72,8 +71,9 @@ def shop_outcome(choice: ShopChoice) -> ShopOutcome:
     loads, uses = write_loads(report), {each.name: each for each in report.patterns}
     overwrites = next((each for each in report.findings if each.kind == "unique"), None)
     queries = {name: _verdict(uses[name], prediction, report) for name in QUERIES}
-    has_local = any(not each.partition_key for each in choice.indexes)
-    warnings = [each for each in report.findings if each.kind == "index" or (each.kind == "growth" and has_local)]
+    warnings = [each for each in report.findings if each.kind == "index"]
+    if any(not each.partition_key for each in choice.indexes):  # a local index limits the table's collections
+        warnings += (each for each in report.findings if (each.kind, each.subject) == ("growth", TABLE_NAME))
     goals = _goals(choice, loads, overwrites is None, queries)
     return ShopOutcome(loads, overwrites, queries, goals, report.costs, warnings, _sharding(choice, uses.get(BY_KEY)))
 
@@ -81,25 +81,19 @@ def shop_outcome(choice: ShopChoice) -> ShopOutcome:
 def _verdict(use: PatternUse, prediction: Prediction, report: DesignReport) -> QueryVerdict:
     if use.operation == "Scan":
         return QueryVerdict(use, "bad", "Scan", "No key serves it.", use.remedy)
+    plan = prediction.reads[use.name][0].plan
+    if plan.ignores_caller:
+        text = f"Its key says nothing of {plan.pattern.given[0]}, so it reads a whole partition."
+        return QueryVerdict(use, "bad", f"{use.operation} and filter", text, use.remedy)
     if use.failure:
         return QueryVerdict(use, "bad", f"{use.operation} misses orders", use.failure, use.remedy)
-    plan = prediction.reads[use.name][0].plan
-    if remedy := _filter_remedy(use, plan):
+    if plan.pattern.range and plan.pattern.range not in plan.ranged:
+        remedy = f"Choose a sort key that begins with {plan.pattern.range}, for the table or for an index."
         return QueryVerdict(use, "warn", f"{use.operation} and filter", "It pays for orders that it discards.", remedy)
     is_range = any(each.operator == "between" for each in plan.requests[0].values())
     fetch = next((each.text for each in report.findings if (each.kind, each.subject) == ("fetch", use.name)), "")
     label = "Query with BETWEEN" if is_range else use.operation
     return QueryVerdict(use, "good", label, use.condition.partition(", filter ")[0], fetch)
-
-
-def _filter_remedy(use: PatternUse, plan: AccessPlan) -> str:
-    """Empty if the key alone selects the orders."""
-    for name in plan.pattern.given:
-        if name not in plan.fixed:
-            return f"Make {name} the partition key of the table or of a global index."
-    if use.items_read > use.items_returned:
-        return f"Choose a sort key that begins with {plan.pattern.range}, for the table or for an index."
-    return ""
 
 
 def _goals(

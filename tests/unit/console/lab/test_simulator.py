@@ -60,8 +60,9 @@ def test_filtering_a_constant_partition_serves_no_query_even_when_it_is_sharded(
     assert met(ShopChoice("status", "orderKey")) == [False, True, False, False]
     sharded = ShopChoice("status", "orderKey", suffix="random", shards=8)
     assert met(sharded) == [True, True, False, False]
-    use = shop_outcome(sharded).queries[BY_CUSTOMER].use
-    assert (use.operation, use.requests, use.items_read, use.items_returned) == ("Query", 8, 1_500, 25)
+    use, _, label, _, remedy = shop_outcome(sharded).queries[BY_CUSTOMER]
+    assert (label, use.requests, use.items_read, use.items_returned) == ("Query and filter", 8, 1_500, 25)
+    assert "partition key customerId" in remedy
 
 
 def test_a_lower_rate_cools_the_bars_but_does_not_solve_the_challenge():
@@ -100,8 +101,11 @@ def test_a_local_index_gives_periods_and_doubles_the_load_of_the_table():
     ("choice", "message"),
     [
         (ShopChoice("status", "status"), "The table cannot have status as both"),
-        (ShopChoice(indexes=(IndexChoice("orderId"), IndexChoice("storeId", "storeId"))), "Index 2 cannot have"),
-        (ShopChoice(indexes=(IndexChoice("", "amount"),)), "both it and the table need a sort key"),
+        (
+            ShopChoice("status", indexes=(IndexChoice("orderId"), IndexChoice("storeId", "storeId"))),
+            "Index 2 cannot have",
+        ),
+        (ShopChoice("status", indexes=(IndexChoice("", "amount"),)), "both it and the table need a sort key"),
     ],
 )
 def test_impossible_keys_are_explained(choice, message):

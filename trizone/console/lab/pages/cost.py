@@ -117,9 +117,11 @@ def _draw_results(estimate: CostEstimate) -> None:
 
 def _draw_bill(estimate: CostEstimate) -> None:
     bill, totals = estimate.bill, estimate.totals
+    regions = f" in each of {estimate.use.regions} regions" if estimate.use.regions > 1 else ""
+    storage = f"Storage of {size_text(estimate.use.size)}{regions}" if estimate.use.size else "Storage"
     rows = {
         "Reads and writes": (bill.on_demand, bill.provisioned),
-        f"Storage of {size_text(estimate.use.size)}" if estimate.use.size else "Storage": (bill.storage, bill.storage),
+        storage: (bill.storage, bill.storage),
         "Recovery, backups, restores and streams": (bill.other, bill.other),
     }
     with box("lab-table lab-bill", "table"):

@@ -33,7 +33,7 @@ class DesignExport:
             self._problem = ProblemLine()
             self._created = box("lab-created").props("role=status")
             with box("muted small"):
-                text("Check the file with ", tag="span")
+                text("Check the file with")
                 text(f"trizone design check {name}.toml", tag="code")
 
     def _download(self) -> None:

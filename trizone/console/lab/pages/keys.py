@@ -67,7 +67,8 @@ class ChallengeCard:
     def _draw_goals(self, goals: Sequence[tuple[str, bool]]) -> None:
         for label, is_met in goals:
             with box(f"lab-goal {'met' if is_met else ''}"):
-                text("✓" if is_met else "", "lab-tick").props(f'role=img aria-label="{"met" if is_met else "not met"}"')
+                tick = text("✓" if is_met else "✕", "lab-tick").props("role=img")
+                tick.props["aria-label"] = "met" if is_met else "not met"
                 text(label)
 
 
@@ -75,7 +76,7 @@ class ShopForm:
     """The keys, and the remedies."""
 
     def __init__(self, live: LiveResults[ShopChoice, ShopOutcome]) -> None:
-        self._live, first = live, ShopChoice()
+        self._live, first = live, ShopChoice("status", "orderId")
         self._rows: list[IndexRow] = []
         with card("Keys"):
             with box("lab-fields"):
@@ -109,6 +110,8 @@ class ShopForm:
 
     async def _add(self, first: IndexChoice) -> None:
         async def remove() -> None:
+            if row not in self._rows:  # a double click
+                return
             self._rows.remove(row)
             with self._indexes:  # the button's own place is deleted
                 row.box.delete()
@@ -118,7 +121,7 @@ class ShopForm:
         with self._indexes:
             self._rows.append(row := IndexRow(self._live, first))
         with row.heading:
-            ActionButton("Remove", remove, "push")
+            text("Remove", "button push", "button").on("click", remove, [])  # an ActionButton cannot delete itself
         await self._changed()
 
     async def _changed(self) -> None:
@@ -165,7 +168,7 @@ def _draw_results(outcome: ShopOutcome) -> None:
             text("Queries", tag="h2")
             lost = outcome.overwrites
             text("keys are not unique" if lost else "keys are unique", f"badge {'bad' if lost else 'good'}")
-            text("means of one run on the sample", "muted small push")
+            text("items and read units, on average", "muted small push")
         if lost:
             draw_note(lost.text.removeprefix("The key is not unique. "), lost.remedy)
         with box("lab-table lab-queries", "table"):
@@ -189,5 +192,5 @@ def _draw_query(name: str, verdict: QueryVerdict) -> None:
             text(verdict.label, f"badge {verdict.tone}", "span")
             requests = counted(round(use.requests, 1), "request") if use.requests > 1 else ""
             text(", ".join(filter(None, (use.index, requests))), "muted small")
-        for value in (use.items_read, use.items_returned, sum(use.read_units.values())):
+        for value in (round(use.items_read), round(use.items_returned), sum(use.read_units.values())):
             text(figure(value), tag="td")

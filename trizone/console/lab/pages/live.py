@@ -41,7 +41,7 @@ class LiveResults(Generic[_Choice, _Outcome]):
 
     def number(self, number: NumberInput, value: float) -> ui.input:
         """A field that is watched."""
-        return self.watch(text_field(number.label, number_text(value)).props("inputmode=decimal"))
+        return self.watch(text_field(number.label, number_text(value)).props("inputmode=decimal debounce=200"))
 
     async def refresh(self) -> None:
         """Show the outcome of the form, or what is wrong with it."""
