@@ -34,7 +34,7 @@ _ID: Final = re.compile(r"(?:.{0,60}[_-])?(?i:id|uuid|guid)|.{0,60}[a-z](?:Id|ID
 _Reply = tuple[Call, storage_pb2.Reply]
 
 
-class _Write(NamedTuple):
+class _AnsweredWrite(NamedTuple):
     table: Table
     write: ItemWrite
     reply: storage_pb2.WriteReply
@@ -69,7 +69,7 @@ def _gets(call: Call, reply: storage_pb2.Reply) -> Iterator[tuple[Table, storage
         yield from ((call.table, each, read.item) for each, read in pairs)
 
 
-def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_Write]:
+def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_AnsweredWrite]:
     writes: list[ItemWrite] = []
     results: Sequence[storage_pb2.Reply | storage_pb2.ActionResult] = reply.transact.results
     match operation := call.operation:
@@ -82,13 +82,13 @@ def _writes(call: Call, reply: storage_pb2.Reply) -> Iterator[_Write]:
             writes = [PlainPut(key, item, size) if item else storage_pb2.Delete(key=key) for key, item, size in members]
     new_sizes = reply.transact.new_sizes or [getattr(each, "size", 0) for each in writes]
     for write, old, new in zip(writes, reply.transact.old_sizes, new_sizes, strict=False):
-        yield _Write(call.table, write, storage_pb2.WriteReply(old_size=old, new_size=new), has_failed=False)
+        yield _AnsweredWrite(call.table, write, storage_pb2.WriteReply(old_size=old, new_size=new), has_failed=False)
     for write, result in zip(writes, results, strict=False):
         if result.HasField("write"):
-            yield _Write(call.table, write, result.write, has_failed=False)
+            yield _AnsweredWrite(call.table, write, result.write, has_failed=False)
         elif result.failure.type == "ConditionalCheckFailedException":  # it costs as much, but not in the indexes
             sizes = storage_pb2.WriteReply(old_size=result.failure.size, new_size=getattr(write, "size", 0))
-            yield _Write(call.table, write, sizes, has_failed=True)
+            yield _AnsweredWrite(call.table, write, sizes, has_failed=True)
 
 
 class _Accesses:
@@ -130,7 +130,7 @@ class _Accesses:
         access.is_whole = is_keyed and "Limit" not in body and not shape.has_range
         access.equalities = [] if is_keyed else list(map(shortened, shape.filter_equalities[:NAMES_MAX]))
 
-    def add_write(self, done: _Write) -> None:
+    def add_write(self, done: _AnsweredWrite) -> None:
         table, write, reply = done.table, done.write, done.reply
         cost = write_cost(reply, table, transactional=self._is_transaction)
         cost = Cost(cost.table) if done.has_failed else cost
@@ -181,7 +181,7 @@ def _assigned(update: tree.Update, values: bytes) -> Item:
     return {str(each.path.steps[0]): slots[each.operand.slot] for each in sets if isinstance(each.operand, tree.Value)}
 
 
-def _index_keys(done: _Write, known: Item, cost: Cost) -> Iterator[KeyAccess]:
+def _index_keys(done: _AnsweredWrite, known: Item, cost: Cost) -> Iterator[KeyAccess]:
     """The router does not see the old item, so it knows only the keys that the request gives."""
     table, size = done.table, done.reply.new_size
     for index in table.global_indexes:
