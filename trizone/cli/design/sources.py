@@ -123,9 +123,8 @@ class FileSource:
         loaded = load(source.path, options)
         scope = StackScope(source.name or loaded.name, loaded.region or REGION, options.account_id)
         template = StackTemplate(loaded.document, scope, loaded.parameters)
-        triggers = [
-            each.logical_id for each in (*template.resources.values(), *template.skipped) if each.type == kinds.MAPPING
-        ]
+        triggers = [each.logical_id for each in template.resources.values() if each.type == kinds.MAPPING]
+        triggers += (each.logical_id for each in template.skipped if each.type == kinds.MAPPING)
         for warning in (*template.warnings, *(f"The parameter {each} is not used." for each in template.unused)):
             if not any(f": {name}{end}" in warning for name in triggers for end in ".:"):
                 self._report(warning)
