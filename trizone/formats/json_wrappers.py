@@ -6,6 +6,7 @@ An object that has the table's key is an item, whatever its other attributes are
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable, Iterator, Set
 from functools import partial
@@ -100,6 +101,8 @@ class Walk:
                 raise ValueError(f"it is no object, or one of more than {TABLES_MAX}")
             if known.setdefault(name := str(definition.get("TableName", "")), definition) != definition:
                 raise ValueError(f"the file defines {name!r} twice")
+        except json.JSONDecodeError:
+            raise  # the text has not moved on
         except ValueError as error:
             yield FileRow(line, error=f"The definition of a table is not valid: {error}")
 

@@ -128,6 +128,7 @@ def test_a_template_takes_parameters(init):
         ('{"a": 1}', (), "no NoSQL Workbench model"),
         ('{"DataModel": []}', (), "defines no table"),
         (json.dumps(model())[:60], (), "source:1:"),
+        (json.dumps(SCHEMA, indent=1)[:-1] + ",}", (), "Invalid JSON"),
         (SCHEMA | {"AttributeDefinitions": []}, (), "is not valid"),
         (model(), ("--table", "library"), "Give either"),
         (model(), ("--stage", "dev"), "is no template"),
