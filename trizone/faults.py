@@ -176,10 +176,10 @@ class Faults:
         self,
         node: str | None = None,
         *,
+        seconds: float | None = None,
         table: str | None = None,
         index: str | None = None,
         key: Mapping[str, Any] | None = None,
-        seconds: float | None = None,
     ) -> FaultHandle:
         """Stop a storage node as a crash would. It starts again when the fault ends.
 
@@ -191,10 +191,10 @@ class Faults:
         self,
         node: str | None = None,
         *,
+        seconds: float | None = None,
         table: str | None = None,
         index: str | None = None,
         key: Mapping[str, Any] | None = None,
-        seconds: float | None = None,
     ) -> FaultHandle:
         """Suspend a storage node, named as for `kill`: its connections stay open, and it sends nothing."""
         return self.add("freeze", node=node, table=table, index=index, key=key, seconds=seconds)
