@@ -86,19 +86,19 @@ def judged(
             how = "needs a Scan" if plan.operation == "Scan" else "reads the items of all callers"
             return use.having(failure=f"No key serves it, so it {how}.")
     for each in reads:
-        if problem := wrong_result(*each, among):
+        if problem := _wrong_result(sample, *each, among):
             return use.failed(*problem)
     return use
 
 
-def wrong_result(plan: AccessPlan, reading: Reading, among: Sequence[SampleItem]) -> Problem | None:
+def _wrong_result(sample: Sample, plan: AccessPlan, reading: Reading, among: Sequence[SampleItem]) -> Problem | None:
     """How a run's items differ from those that the application asks for."""
     pattern, found = plan.pattern, len(reading.items)
     wanted = [each for each in among if plan.wants(each)]
     if found < (expected := min(len(wanted), pattern.limit or len(wanted))):
-        is_lost = len({each.key for each in wanted}) < len(wanted) or len(plan.requests[0]) == 0
-        remedy = UNIQUE_KEY if is_lost else "Make the keys unique, and give their parts separators and fixed widths."
-        return f"It finds {found:,} of the {expected:,} items that it should.", remedy
+        is_lost = any(sample.stored[pattern.table][each.key] is not each for each in wanted)
+        remedy = UNIQUE_KEY if is_lost else "Give the parts of the keys separators and fixed widths."
+        return f"It finds {found:,} of its items instead of {expected:,}.", remedy
     if name := pattern.order_by:
         ordered = sorted((each.values[name] for each in wanted), key=BY_VALUE, reverse=pattern.descending)
         if [each.values[name] for each in reading.items] != ordered[:found]:

@@ -136,3 +136,8 @@ def test_the_largest_collection_is_charged_its_own_reads():
     attributes = {"customerId": {"distinct": 100_000, "skew": 1}}
     (load,) = report(shop(attributes=attributes, count=10_000_000, mine=read(given="customerId"))).loads
     assert (load.keys[0].key, load.keys[0].units) == ("customerId = 1", pytest.approx(900, rel=0.2))
+
+
+def test_a_read_whose_only_item_was_overwritten_asks_for_a_unique_key():
+    (use,) = report(shop("customerId", None, one=read(where={"orderId": "O0001"}, given="customerId"))).patterns
+    assert (use.failure, use.remedy[:22]) == ("It finds 0 of its items instead of 1.", "Add a unique attribute")
