@@ -24,6 +24,10 @@ OPERATORS: Final = KEY_OPERATORS | {
 }
 EXPRESSION_ATTRIBUTES_MAX: Final = 100
 """An expression has at most 4 KB, so wider items use the legacy parameters."""
+_GAP: Final = r"(?>\s|--[^\r\n]*|/\*.*?\*/)*+"
+_NAME: Final = r'(?>"[^"]*"|\w+)'
+_PLAIN_SELECT: Final = rf"(?is){_GAP}select\b{_GAP}(?:\*|{_NAME}(?:{_GAP},{_GAP}{_NAME})*+){_GAP}from\b{_GAP}({_NAME})"
+"""Its columns are whole attributes. That of a path, such as parent.id, is named id and could pass for the key."""
 
 
 @dataclass
@@ -99,13 +103,15 @@ def scan_keys(table: TableDefinition) -> ApiAction:
 def is_read(action: ApiAction) -> bool:
     """Whether a search may be repeated: a PartiQL statement may write."""
     statement = action.request.get("Statement", "SELECT")
-    return bool(re.match(r"(?is)(?>\s|--[^\r\n]*|/\*.*?\*/)*select\b", statement))
+    return bool(re.match(rf"(?is){_GAP}select\b", statement))
 
 
 def reads_table(action: ApiAction, name: str) -> bool:
-    """Whether a search certainly returns items of this table."""
-    statement = action.request.get("Statement")
-    return statement is None or re.findall(r'(?i)\bfrom\s*("[^"]*"|\w+)', statement) in ([name], [f'"{name}"'])
+    """Whether a search certainly returns items of this table, with each attribute under its own name."""
+    if (statement := action.request.get("Statement")) is None:
+        return True
+    found = re.match(_PLAIN_SELECT, statement)
+    return found is not None and found[1] in (name, f'"{name}"')
 
 
 def key_of(table: TableDefinition, item: Item) -> Item:

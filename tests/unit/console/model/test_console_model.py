@@ -82,7 +82,11 @@ def test_bad_typed_rows_are_explained(cells, message):
     ("statement", "reads", "own"),
     [
         (' /* x */ select * from "t"."i"', True, True),
+        ('SELECT pk, "a.b" /* both */ FROM t WHERE a.b = 1', True, True),
         ("SELECT * FROM u -- FROM t", True, False),
+        ("SELECT * FROM -- a copy from t\n u", True, False),
+        ("SELECT parent.pk FROM t", True, False),  # its column pk holds the key of another item
+        ("SELECT parent['pk'] FROM t", True, False),
         ("-- select\nUPDATE t SET n = n + 1", False, False),
     ],
 )

@@ -31,6 +31,7 @@ async def items_tab(header: TableHeader) -> None:
 class _ItemBrowser:
     def __init__(self, header: TableHeader) -> None:
         self._session, self._table = session, table = header.session, header.table
+        self._header = header
         with box("card"):
             self._form = SearchForm(table, self.run, self._preview)
             self._code = CodePanel(session.options, expanded=False)
@@ -112,7 +113,7 @@ class _ItemBrowser:
 
     def _delete_selected(self) -> None:
         items = [self._page.items[at] for at in self._grid.selected if at < len(self._page.items)]
-        FormDialog(self._session, delete_items(self._table, items), self._reload)
+        FormDialog(self._session, delete_items(self._header.table, items), self._reload)
 
     async def _open(self, index: str) -> None:
         """A row may be a projection, so the editor gets the stored item."""
