@@ -34,9 +34,16 @@ class BackupList:
     def _owner(self, backup: Json) -> str:
         return self._owners.get(backup["BackupArn"].partition(":table/")[2], "")
 
+    @cached_property
+    def _members(self) -> dict[str, list[Json]]:
+        found: dict[str, list[Json]] = {}
+        for each in self.listed:
+            found.setdefault(self._owner(each), []).append(each)
+        return found
+
     def members(self, group: str) -> list[Json]:
         """The backups of this cluster backup, or for "" those of none."""
-        return [each for each in self.listed if self._owner(each) == group]
+        return self._members.get(group, [])
 
     def backup_row(self, backup: Json) -> Cells:
         """Name, table, state, time, size, and buttons whose actions are their label and the ARN."""

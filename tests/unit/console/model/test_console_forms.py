@@ -9,6 +9,7 @@ from trizone.cluster.faults.model import KINDS, FaultKind
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.cluster.monitoring.request_feed import FeedPage, RequestRecord
 from trizone.console.model import cluster_forms, forms, table_forms
+from trizone.console.model.backup_view import BackupList, ClusterBackup
 from trizone.console.model.capacity_view import capacity_chart
 from trizone.console.model.request_tail import RECORDS_KEPT, RequestTail
 
@@ -81,3 +82,17 @@ def test_a_busy_table_does_not_displace_the_watched_one():
     for _ in range(3):
         tail.poll("wanted")
     assert ([each.table for each in tail.records], asked) == (["wanted"] * 3, ["", "b-1", "b-1.a-2"])
+
+
+def test_the_backups_are_grouped_once_for_all_rows():
+    class Counting(list):
+        passes = 0
+
+        def __iter__(self):
+            self.passes += 1
+            return super().__iter__()
+
+    listed = Counting({"BackupArn": f"arn:table/t/backup/{id_}"} for id_ in "abc")
+    found = BackupList(listed, [ClusterBackup(id_, 0, frozenset({f"t/backup/{id_}"})) for id_ in "abz"])
+    assert [found.members(group) for group in ("a", "b", "", "z")] == [listed[:1], listed[1:2], listed[2:], []]
+    assert listed.passes == 1
