@@ -25,6 +25,7 @@ class CallTap:
 
     def __init__(self, executor: Executor) -> None:
         self._executor = executor
+        self._attempt = b""
         self.replies: list[tuple[Call, storage_pb2.Reply]] = []
 
     def __getattr__(self, name: str) -> Any:
@@ -44,9 +45,23 @@ class CallTap:
         return list(map(self._kept, calls, await self._executor.call_all(list(map(_in_full, calls)))))
 
     def _kept(self, call: Call, result: _Result) -> _Result:
-        if not isinstance(result, ApiError) and not call.table.internal:
-            self.replies.append((call, result))
+        if isinstance(result, ApiError) or call.table.internal:
+            return result
+        if isinstance(prepare := call.operation, storage_pb2.Prepare) and prepare.attempt != self._attempt:
+            self._attempt = prepare.attempt
+            self.replies.clear()  # only the last attempt counts, and each has its own copy of all items
+        self.replies.append(_without_payload(call, result))
         return result
+
+
+def _without_payload(call: Call, reply: storage_pb2.Reply) -> tuple[Call, storage_pb2.Reply]:
+    """A read's numbers suffice. Its reply would keep the items in memory, and a Query its filter's values."""
+    if reply.HasField("item"):
+        return call, storage_pb2.Reply(item={"size": reply.item.size})
+    if reply.HasField("query"):
+        numbers = {name: getattr(reply.query, name) for name in ("count", "scanned_count", "size", "fetched_units")}
+        return Call(call.table, call.key, storage_pb2.Query()), storage_pb2.Reply(query=numbers)
+    return call, reply
 
 
 def _in_full(call: Call) -> Call:

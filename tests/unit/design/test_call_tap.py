@@ -1,0 +1,40 @@
+"""The tap keeps little of a large request, and passes its replies on whole."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+import pytest
+
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.router.admin.call_tap import CallTap
+
+LARGE = b"x" * 100_000
+
+
+def tapped(operations, reply):
+    tap, results = CallTap(Mock(submit=lambda _, done: done(reply))), []
+    for operation in operations:
+        tap.submit(Call(Mock(internal=""), b"key", operation), results.append)
+    assert [each is reply for each in results] == [True] * len(operations)
+    return tap.replies
+
+
+@pytest.mark.parametrize(
+    ("operation", "reply"),
+    [
+        (storage_pb2.Get(key=b"key"), storage_pb2.Reply(item={"item": LARGE, "size": 7})),
+        (storage_pb2.Query(values=LARGE), storage_pb2.Reply(query={"items": LARGE, "size": 7})),
+    ],
+    ids=["get", "query"],
+)
+def test_a_read_leaves_only_its_numbers(operation, reply):
+    ((call, kept),) = tapped([operation], reply)
+    assert call.operation.ByteSize() + kept.ByteSize() < 100
+    assert (kept.item.size + kept.query.size, reply.ByteSize() > len(LARGE)) == (7, True)
+
+
+def test_a_transaction_leaves_only_its_last_attempt():
+    prepares = [storage_pb2.Prepare(attempt=attempt, keys=[key]) for attempt in (b"1", b"2") for key in (b"a", b"b")]
+    assert [call.operation for call, _ in tapped(prepares, storage_pb2.Reply())] == prepares[2:]
