@@ -13,7 +13,7 @@ import orjson
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
-from trizone.dynamo.capacity import read_units
+from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.projection import project
@@ -88,15 +88,16 @@ class _Evaluation:
         return fetched
 
     def _fetched(self, entry: bytes) -> tuple[int, bytes]:
-        """Size and canonical JSON of the whole item that an entry of a local index stands for."""
+        """Size and canonical JSON of an entry's whole item. It counts towards the page rounded up to 4 KB."""
         key = row_key(self._schema.keys, self._schema.attribute_types, load(entry))
         stored = self._store.get(key)
         if stored is None:
             raise codec.CorruptItem("an entry of a local index stands for no item")
         size, body = codec.opened(key, stored)
-        self._page.fetched_units += int(read_units(size, consistent=True))
-        self._page.fetched_size += size
-        return size, body
+        units = int(read_units(size, consistent=True))
+        self._page.fetched_units += units
+        self._page.fetched_size += units * READ_UNIT_SIZE
+        return units * READ_UNIT_SIZE, body
 
 
 def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:

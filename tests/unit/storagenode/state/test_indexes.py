@@ -252,8 +252,8 @@ def test_what_is_fetched_counts_for_the_size_of_a_page() -> None:
     for n in range(6):
         leader.put(item("p", n, b=number(n), d=text("x" * 1000)))
     leader.apply()
-    reply, items, _ = run(leader, of(KEYS, fetch=True, max_bytes=3000))
-    assert len(items) == 3
+    reply, items, _ = run(leader, of(KEYS, fetch=True, max_bytes=10_000))
+    assert len(items) == 3, "the developer guide counts each fetched item rounded up to 4 KB"
     assert reply.last_key
     assert len(run(leader, of(KEYS, max_bytes=3000))[1]) == 6
 
