@@ -64,8 +64,9 @@ def test_the_encrypted_cluster_stores_no_plain_value(tmp_path: Path, monkeypatch
         client.put_item(TableName=TABLE, Item=item)
         assert client.get_item(TableName=TABLE, Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"] == item
         for zone in "abc":
-            search = "grep -rl marker-of-a-value /data; find /data -name encrypted -printf %f"
-            assert docker("exec", project.container(f"storagenode-{zone}"), "sh", "-c", search) == "encrypted"
+            search = "grep -rl marker-of-a-value /data; find /data -name encrypted -printf '%f '"
+            found = docker("exec", project.container(f"storagenode-{zone}"), "sh", "-c", search).split()
+            assert found == ["encrypted"] * len(project.containers(f"storagenode-{zone}"))
     finally:
         project.end()
 
