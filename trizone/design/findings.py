@@ -72,6 +72,7 @@ def costly_index(
     """`added` is its cost as a share of the table's own. The other shares are of the table with all its indexes."""
     text = f"It adds {added:.0%} to the table's cost and serves {query_share:.0%} of its reads."
     if not query_share:
+        text = f"No pattern reads it, and it adds {added:.0%} to the table's cost."
         yield DesignFinding("index", subject_of(table, index.name), text, "Remove it, unless a rare reader needs it.")
     elif cost_share >= INDEX_COST_MIN and cost_share > INDEX_COST_FACTOR * query_share:
         narrower = "Project fewer attributes, or make" if index.projection != "KEYS_ONLY" else "Make"

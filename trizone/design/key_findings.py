@@ -12,7 +12,7 @@ from trizone.design.distributions import DAY_S
 from trizone.design.findings import growing_collection, growing_list
 from trizone.design.model import AccessPattern, Entity
 from trizone.design.reads import AccessPlan
-from trizone.design.remedies import UNIQUE_KEY
+from trizone.design.remedies import UNIQUE_KEY_OR_IDENTITY
 from trizone.design.sample import TABLE, Sample, SampleItem
 from trizone.design.usage import DesignFinding, key_text
 
@@ -32,7 +32,7 @@ def shared_keys(sample: Sample) -> Iterator[DesignFinding]:
             text = f"Nothing in {' and '.join(keys)} is unique, so a new item may overwrite another."
         else:
             continue
-        yield DesignFinding("unique", entity.name, f"The key is not unique. {text}", UNIQUE_KEY)
+        yield DesignFinding("unique", entity.name, f"The key is not unique. {text}", UNIQUE_KEY_OR_IDENTITY)
 
 
 def growth(sample: Sample, plans: Sequence[AccessPlan]) -> Iterator[DesignFinding]:

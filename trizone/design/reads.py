@@ -14,7 +14,7 @@ from trizone.design.key_conditions import key_conditions
 from trizone.design.model import AccessPattern, Comparison, Comparisons, all_hold, equal_to
 from trizone.design.sample import TABLE, Sample, SampleItem, indexes_of
 from trizone.design.usage import Units
-from trizone.dynamo.capacity import read_units
+from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.indexes import projected_names
 from trizone.dynamo.keys import index_partition_hash, row_key
 from trizone.dynamo.table import Index, Table
@@ -146,7 +146,7 @@ def plan_on(sample: Sample, pattern: AccessPattern, target: str, wanted: Compari
     needed = {*(pattern.attributes or set().union(*stored)), *rest, *([] if is_sorted else [pattern.order_by])}
     fetches = projected is not None and not needed & set().union(*stored) <= projected
     hidden = set(keys.attributes if conditions else ())  # a Query's filter cannot name its keys
-    if projected is not None and index in table.global_indexes:
+    if projected is not None:
         hidden |= rest.keys() - projected
     filter_ = {name: each for name, each in rest.items() if name not in hidden}
     fixed = used & equalities(wanted).keys()
@@ -205,6 +205,14 @@ def selected(sample: Sample, plan: AccessPlan, request: Comparisons) -> list[Sam
     return [each for each in collection if all_hold(request, each.item)][:: -1 if plan.pattern.descending else 1]
 
 
+def _ends_range(plan: AccessPlan, request: Comparisons, item: SampleItem) -> bool:
+    """Whether the item has a key condition's last value. In a table no other can follow, so no page does."""
+    if plan.index or not plan.table.keys.range or (name := plan.table.keys.range[0]) not in request:
+        return False
+    inclusive, end = ((">=", "begins_with"), 0) if plan.pattern.descending else (("<=",), -1)
+    return request[name].operator in ("between", *inclusive) and request[name].values[end] == item.item[name]
+
+
 class SamplePages:
     """Predicts a cluster's responses."""
 
@@ -216,19 +224,20 @@ class SamplePages:
         """A page ends at its limit, or with the item that takes it past 1 MB."""
         if start is None:
             self._selected = selected(self._sample, plan, request)
-        items, size, held, fetched = [], 0, 0, 0
+        items, size, fetched = [], 0, 0
         is_full, start = False, start or 0
         while not is_full and start < len(self._selected):
             items.append(item := self._selected[start])
             size += item.entries[plan.target].size
             if plan.fetches and not plan.is_global:
-                held += item.entries[TABLE].size
                 fetched += int(read_units(item.entries[TABLE].size, consistent=True))
-            is_full, start = size + held > PAGE_BYTES_MAX or len(items) == plan.limit, start + 1
+            is_full, start = size + fetched * READ_UNIT_SIZE > PAGE_BYTES_MAX or len(items) == plan.limit, start + 1
         cost = page_cost(size, fetched, plan.table, plan.index, consistent=plan.pattern.consistent)
         units = {TABLE: cost.table, **cost.local_indexes, **cost.global_indexes}
         passed = [each for each in items if all_hold(plan.filter, each.item)]
-        return ReadPage(passed, len(items), units, start if is_full else None)
+        return ReadPage(
+            passed, len(items), units, start if is_full and not _ends_range(plan, request, items[-1]) else None
+        )
 
     def get(self, plan: AccessPlan, keys: list[Item]) -> ReadPage:
         """Each key is rounded up by itself, and costs even without an item."""

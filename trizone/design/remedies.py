@@ -14,9 +14,8 @@ from trizone.dynamo.capacity import write_units
 Problem: TypeAlias = tuple[str, str]
 """A failure and its remedy."""
 NO_ITEMS: Final = ("No sample item matches it.", "Add such an item to its entity, or correct `where`.")
-UNIQUE_KEY: Final = (
-    "Add a unique attribute, such as an id, to the sort key; or, if equal keys mean the same item, set `identity`."
-)
+UNIQUE_KEY: Final = "Add a unique attribute, such as an id, to the sort key."
+UNIQUE_KEY_OR_IDENTITY: Final = f"{UNIQUE_KEY} If equal keys mean the same item, set `identity`."
 _LOCAL_INDEX: Final = "It must be created with the table, and limits each partition key to 10 GB."
 
 
@@ -97,7 +96,7 @@ def _wrong_result(sample: Sample, plan: AccessPlan, reading: Reading, among: Seq
     wanted = [each for each in among if plan.wants(each)]
     if found < (expected := min(len(wanted), pattern.limit or len(wanted))):
         is_lost = any(sample.stored[pattern.table][each.key] is not each for each in wanted)
-        remedy = UNIQUE_KEY if is_lost else "Give the parts of the keys separators and fixed widths."
+        remedy = UNIQUE_KEY_OR_IDENTITY if is_lost else "Give the parts of the keys separators and fixed widths."
         return f"It finds {found:,} of its items instead of {expected:,}.", remedy
     if name := pattern.order_by:
         ordered = sorted((each.values[name] for each in wanted), key=BY_VALUE, reverse=pattern.descending)

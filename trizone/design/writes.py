@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from trizone.design.model import AccessPattern
+from trizone.design.model import AccessPattern, DesignError
 from trizone.design.reads import candidates
 from trizone.design.sample import TABLE, Sample, SampleItem
 from trizone.design.usage import Units
@@ -45,7 +45,10 @@ def changes_of(sample: Sample, pattern: AccessPattern, first: int = 1, written_s
     pairs = (
         (each, dict(_new_values(pattern, each, items[at + 1 : at + 50] or items[:50]))) for at, each in enumerate(items)
     )
-    return [ItemWrite(each, sample.changed(each, values)) for each, values in pairs]
+    try:
+        return [ItemWrite(each, sample.changed(each, values)) for each, values in pairs]
+    except DesignError as error:
+        raise DesignError(str(error), ("patterns", pattern.name, "set" if pattern.changes else "append")) from None
 
 
 def units_of(change: ItemWrite, *, transaction: bool) -> Units:

@@ -11,6 +11,7 @@ from trizone.design import writes
 from trizone.design.cluster_runs import checked_usage, client_of, create_tables
 
 KB = 1_024
+QUICK_SEEDS = (*range(9), 21, 83)
 PUT, GET = {"put": "thing"}, {"read": "thing", "given": "id"}
 MOVE = {"update": "thing", "set": ["a"]}
 
@@ -26,8 +27,9 @@ def checked(cluster):
     def check(document, split=False):
         prediction = predicted(document)
         create_tables(client, prediction.sample)
-        for name in prediction.sample.design.tables if split else ():
-            cluster.split(name)
+        for name, table in prediction.sample.design.tables.items():
+            if split and not table.local_indexes:  # their collections cannot be divided
+                cluster.split(name)
         return prediction.usage.patterns, checked_usage(client, prediction).patterns
 
     with closing(client_of(cluster.endpoint)) as client:
@@ -126,7 +128,9 @@ def random_read(choose, keys, indexes):
     return pattern | (choose.choice([{}, {"index": choose.choice(sorted(indexes))}]) if indexes else {})
 
 
-@pytest.mark.parametrize("seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(8, 200))])
+@pytest.mark.parametrize(
+    "seed", [each if each in QUICK_SEEDS else pytest.param(each, marks=pytest.mark.slow) for each in range(200)]
+)
 def test_generated_designs(checked, seed):
     prediction, actual = checked(random_design(seed), split=seed % 4 == 3)
     assert actual == prediction

@@ -38,6 +38,12 @@ def test_the_design_in_the_manual_works():
         (SHOP, 'range = "orderDate"', "where = { amount = { between = [2, 1] } }", "a lower and an upper bound"),
         (USERS, 'where = { group = "A" }\nexpect = 2', "where = { SK = 5 }\nexpect = 0", "a value of type S"),
         (SHOP, 'range = "orderDate"', 'index = "by_date"', "by_date is not an index of its table."),
+        (
+            USERS,
+            'read = "order"\nwhere = { userId = "123" }\nexpect = 2',
+            'set = { PlacedId = 5 }\nupdate = "order"',
+            "does not fit",
+        ),
         (SHOP, 'put = "order"', 'put = "ordr"', "Did you mean order?"),
         (SHOP, "distinct = 200", "distinkt = 200", "Did you mean distinct?"),
         (SHOP, "distinct = 200", "distinct = 0", "distinct is not valid"),

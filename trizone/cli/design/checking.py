@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -30,6 +31,7 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
             create_tables(client, prediction.sample)
             report = report_of(checked_usage(client, prediction), design.prices, design.utilization)
         if load_s:
+            print(f"Running the load for {load_s} s, and again if this machine cannot keep the pace.", file=sys.stderr)
             try:
                 with located(content):
                     report = run_load(prediction, report, load_s)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import textwrap
+from math import ceil
 
 import msgspec
 
 from trizone.design.findings import size_text, subject_of
 from trizone.design.report import DesignReport, LoadResult
-from trizone.design.usage import PatternUse, Units, figure
+from trizone.design.usage import PARTITIONS, PartitionLoad, PatternUse, Units, figure
 from trizone.local.terminal import GREEN, RED, Styled, counted, print_table, printable
 
 WIDTH = 120
@@ -67,7 +68,7 @@ def _print_loads(report: DesignReport) -> None:
             load.direction.lower(),
             figure(sum(load.partitions)),
             f"{figure(max(load.partitions))} of {figure(load.limit)}",
-            Styled("HOT", RED) if load.is_hot else Styled("ok", GREEN),
+            Styled("HOT", RED) if load.is_hot else Styled(_partitions_needed(load), GREEN),
             f"{load.keys[0].key} ({figure(load.keys[0].units)})" if load.keys else "",
         ]
         for load in report.loads
@@ -75,6 +76,12 @@ def _print_loads(report: DesignReport) -> None:
     if rows:
         print()
         print_table(("load on", "kind", "units a second", "busiest of 8 partitions", "result", "busiest key"), rows)
+
+
+def _partitions_needed(load: PartitionLoad) -> str:
+    """A load on many keys is no fault: partitions split until they carry it."""
+    needed = ceil(PARTITIONS * max(load.partitions) / load.limit)
+    return f"ok with about {needed:,} partitions" if needed > PARTITIONS else "ok"
 
 
 def _print_costs(report: DesignReport) -> None:

@@ -10,7 +10,7 @@ from datetime import datetime
 from statistics import fmean
 from typing import Any, Final
 
-from trizone.design.distributions import DAY_S
+from trizone.design.distributions import DAY_S, Draw, Numbered, ValueTemplate
 from trizone.design.file.writing import constant, plain_value, template_literal
 from trizone.dynamo.item import item_size
 from trizone.dynamo.table import Table
@@ -18,6 +18,8 @@ from trizone.dynamo.values import AttributeValue, Item, dump
 
 ATTRIBUTES_MAX: Final = 100
 CHOICES_MAX: Final = 12
+HOT_SHARE_MIN: Final = 0.1
+HOT_FACTOR_MIN: Final = 4
 PARTS_MAX: Final = 8
 VALUE_BYTES_MAX: Final = 80
 """A larger value that is no key is described only by its size."""
@@ -107,7 +109,8 @@ class Inference:
         format_ = _format([each["S"] for each in values]) if kind == "S" else None
         if len(counts) == len(values):
             return {"unique": format_ or True}
-        return {"distinct": self._distinct(name, counts), "format": format_}
+        number = self._distinct(name, counts)
+        return {"distinct": number, "format": format_, "skew": _skew(number, max(counts.values()), len(values))}
 
     def _distinct(self, name: str, counts: Counter[bytes]) -> int:
         """A Scan reads whole item collections. Other values are estimated from the rare ones (Chao, 1984)."""
@@ -149,6 +152,18 @@ class Inference:
         while name in self._columns or name in self.attributes or name in self._table.attribute_types:
             name += "_"
         return name
+
+
+def _skew(distinct: int, commonest: int, items: int) -> float | None:
+    """The exponent that gives the commonest value its share, if that is far above an even one."""
+    if commonest < HOT_SHARE_MIN * items or commonest * distinct < HOT_FACTOR_MIN * items:
+        return None
+
+    def error(skew: float) -> float:
+        _, share = Numbered(ValueTemplate(()), distinct, skew).draw(Draw(1, 0.0, 1, 1, None))
+        return abs(share - commonest / items)
+
+    return min((tenths / 10 for tenths in range(1, 51)), key=error)
 
 
 def _is_plain(column: _Column) -> bool:

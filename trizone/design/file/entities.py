@@ -145,7 +145,9 @@ def _in_order(attributes: dict[str, AttributeRule], path: KeyPath) -> dict[str, 
     try:
         order = [name for name in TopologicalSorter(needs).static_order() if name in attributes]
     except CycleError as error:
-        raise DesignError(f"{' needs '.join(error.args[1][::-1])}.", (*path, error.args[1][0])) from None
+        raise DesignError(
+            f"An attribute cannot be made of itself: {' needs '.join(error.args[1][::-1])}.", (*path, error.args[1][0])
+        ) from None
     parts: dict[str, int] = {}
     for name in order:
         parts[name] = 1 + sum(parts.get(each, 1) for each in attributes[name].inputs)
