@@ -20,6 +20,8 @@ ATTRIBUTES_MAX: Final = 100
 CHOICES_MAX: Final = 12
 HOT_SHARE_MIN: Final = 0.1
 HOT_FACTOR_MIN: Final = 4
+CHANCE_ITEMS_MAX: Final = 20
+"""One segment of a sample may have this many items of any collection."""
 PARTS_MAX: Final = 8
 VALUE_BYTES_MAX: Final = 80
 """A larger value that is no key is described only by its size."""
@@ -102,15 +104,18 @@ class Inference:
             return rule
         if len(counts) == 1:
             return constant(values[0])
-        if kind not in ("S", "N") or len(counts) <= min(CHOICES_MAX, len(values) // 3):
+        number, commonest = self._distinct(name, counts), max(counts.values())
+        is_chance = self._count > self._size and commonest <= CHANCE_ITEMS_MAX
+        skew = None if is_chance else _skew(number, commonest, len(values))
+        is_few = len(counts) <= min(CHOICES_MAX, len(values) // 3)
+        if kind not in ("S", "N") or (is_few and not (kind == "N" and skew)):  # only strings have weights
             if kind == "S" and all(each["S"] for each in distinct):
                 return {"choices": {each["S"]: counts[dump(each)] for each in distinct}}
             return {"choices": [plain_value(each) for each in distinct[:CHOICES_MAX]]}
         format_ = _format([each["S"] for each in values]) if kind == "S" else None
         if len(counts) == len(values):
             return {"unique": format_ or True}
-        number = self._distinct(name, counts)
-        return {"distinct": number, "format": format_, "skew": _skew(number, max(counts.values()), len(values))}
+        return {"distinct": number, "format": format_, "skew": skew}
 
     def _distinct(self, name: str, counts: Counter[bytes]) -> int:
         """A Scan reads whole item collections. Other values are estimated from the rare ones (Chao, 1984)."""
@@ -131,7 +136,9 @@ class Inference:
         }
         if not rules:
             return
-        name = next((root for root in reversed(rules) if "unique" in rules[root]), list(rules)[-1])
+        hashed = (key for index in self._table.global_indexes for key in index.keys.hash)
+        in_indexes = {root for key in hashed for root in self._roots.get(key, [key])}  # they may be hot there
+        name = max(reversed(rules), key=lambda root: ("unique" in rules[root], root not in in_indexes))
         texts = [each["S"] for each in self._columns[name] if each and "S" in each]
         is_timed = rules[name].get("time") in ("second", "millisecond") and rules[name]["days"] >= 1
         if not is_timed and all(each and "B" not in each for each in self._columns[name]):
