@@ -62,7 +62,11 @@ WAIT_SHARE = 0.8
 FINISH_SECONDS = 4.0
 """The grace period for requests in flight at shutdown."""
 
-_DELIVERY = ("trizone.router.triggers.invoke", "trizone.router.triggers.runner")
+_ON_FIRST_USE = (
+    "trizone.router.triggers.invoke",
+    "trizone.router.triggers.runner",
+    "trizone.router.admin.table_accesses",
+)
 
 
 class ListenError(Exception):
@@ -100,7 +104,7 @@ class Router:
         apis = list(map(ControlPlaneLimit().limited, apis))
         operations = operations_by_name(apis)
         if not lazy:
-            _ = (*operations.values(), *WORKERS.values(), *map(import_module, _DELIVERY))
+            _ = (*operations.values(), *WORKERS.values(), *map(import_module, _ON_FIRST_USE))
         self.requests = RequestMetrics(operations)
         self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
