@@ -103,14 +103,21 @@ class CallerCredentials:
     def failed(self, address: str, code: grpc.StatusCode, details: str) -> None:
         """Log that a peer rejected this process or failed verification. Logs once, since retries will fail too."""
         refused = code in (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED)
-        reason = (
-            details if refused else "no TLS handshake: it hangs, lacks TLS, or has another authority, role or cluster"
-        )
-        if not refused and not (self._security.credentials and "handshake" in details.lower()):
+        reason = details if refused else _connection_problem(details.lower())
+        if not refused and not (self._security.credentials and reason):
             return
         if (address, reason) not in self._told and len(self._told) < TOLD_MAX:
             self._told.add((address, reason))
             _log.error("%s cannot be called: %s", address, reason)
+
+
+def _connection_problem(details: str) -> str:
+    """gRPC calls the TCP connect a handshake too, so that word alone says nothing about TLS."""
+    if "verification check failed" in details or "is not in peer certificate" in details:
+        return "its certificate is for another role or cluster"
+    if "tls handshake failed" in details or "ssl handshake failed" in details:
+        return "no TLS handshake: it lacks TLS, or a certificate has expired or is from another authority"
+    return "it is unreachable, hangs, or closes the connection" if "handshake" in details else ""
 
 
 class Gate:

@@ -10,12 +10,13 @@ from collections.abc import AsyncIterator
 from datetime import timedelta
 from pathlib import Path
 
+import grpc
 import pytest
 
 from tests.support.certificates import Authority, bundle, replace
 from tests.support.sources import python_files, tree
 from trizone.cluster.net import grpc_transport
-from trizone.cluster.net.grpc_security import Security
+from trizone.cluster.net.grpc_security import CallerCredentials, Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
 from trizone.cluster.runtime.tasks import RESTARTS
@@ -337,3 +338,25 @@ def test_broken_files_do_not_replace_good_ones(authority: Authority, caplog: pyt
 def test_a_storage_node_cannot_start_jobs_change_throttling_or_set_faults():
     methods = ("Admin/ChangeRecord", "Admin/UpdateTable", "Admin/HotKeys", "Faults/Command", "Admin/Usage")
     assert [method for method in methods if may_call("storagenode", method)] == ["Admin/Usage"]
+
+
+async def test_the_log_tells_a_wrong_role_from_a_wrong_authority(
+    authority: Authority, transports: list[GrpcTransport], tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    transports.append(caller := authority.transport("router"))
+    for serving, reason in (
+        (authority.transport("autoadmin"), "its certificate is for another role"),
+        (Authority(tmp_path / "other").transport("storagenode"), "no TLS handshake"),
+    ):
+        server = await _serving(serving, transports)
+        assert not await _gets_in(caller, server, "Node/Status")
+        assert f"{server.address} cannot be called: {reason}" in caplog.text
+
+
+@pytest.mark.parametrize("details", ["tcp handshaker shutdown", "Handshake timed out", "Handshake read failed"])
+def test_silence_is_not_blamed_on_tls(authority: Authority, caplog: pytest.LogCaptureFixture, details: str) -> None:
+    caller = CallerCredentials(Security("", authority.credentials(authority.files("router"), "router")))
+    caller.failed("node:1", grpc.StatusCode.UNAVAILABLE, details)
+    (message,) = caplog.messages
+    assert "unreachable" in message
+    assert "TLS" not in message
