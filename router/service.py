@@ -13,6 +13,7 @@ from importlib import import_module
 from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.faults.agent import FaultAgent
+from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
@@ -108,7 +109,8 @@ class Router:
         if not lazy:
             _ = (*operations.values(), *WORKERS.values(), *map(import_module, _ON_FIRST_USE))
         self.requests = RequestMetrics(operations)
-        self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics_address, pid=os.getpid())
+        metrics = advertised(metrics_address) or metrics_address
+        self._record = common_pb2.RouterRecord(name=settings.name, metrics=metrics, pid=os.getpid())
         self.catalog = RouterCatalog(transport, settings.cluster_id, settings.auto_admins, settings.seeds, self._record)
         self.catalog.regions = settings.regions
         self.reachability = Reachability(transport, lambda: self.catalog.topology, clock)
@@ -229,8 +231,10 @@ class Router:
             bound = [sockets.enter_context(await bind(self._settings.own_listen, shared=False))]
             if shared:
                 bound.append(sockets.enter_context(await bind(self._settings.listen, shared=True)))
-            host = self._settings.own_listen.rpartition(":")[0]
-            self.address = self._record.address = f"{host}:{bound[0].getsockname()[1]}"
+            hosts = (each.rpartition(":")[0] for each in (self._settings.own_listen, self._settings.listen))
+            addresses = [f"{host}:{each.getsockname()[1]}" for host, each in zip(hosts, bound, strict=False)]
+            self.address = self._record.address = addresses[0]
+            self._record.advertised = next((advertised(at) or at for at in addresses if not _is_loopback(at)), "")
             self.catalog.start()
             await self.catalog.ready()
             await self._fault_agent.start(self.faults.apply)
@@ -277,16 +281,17 @@ async def _refresh(https: HttpsContext) -> None:
         https.refresh()
 
 
+def _is_loopback(address: str) -> bool:
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
 def _check_loopback(address: str) -> None:
     """With auth = "off" the router may listen only on loopback."""
-    host = address.rpartition(":")[0].strip("[]")
-    if host == "localhost":
-        return
-    try:
-        loopback = ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        loopback = False
-    if not loopback:
+    if not _is_loopback(address):
         raise ListenError(
             f'With auth = "off" a router serves loopback addresses only, and {address} is none; set auth to "enforce".'
         )

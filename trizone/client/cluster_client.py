@@ -92,8 +92,10 @@ class ClusterClient:
             variables["AWS_CA_BUNDLE"] = settings.tls_authorities
         if run is None and isinstance(settings, RouterSettings) and not settings.listen.endswith(":0"):
             addresses = [_reachable(settings.listen)]
+        elif run is None:
+            addresses = list(self.status().own_addresses)
         else:
-            addresses = [each.address for each in (run or self.status()).processes if each.role == "router"]
+            addresses = [each.address for each in run.processes if each.role == "router"]
         if not addresses:
             raise UnreachableError(f"No router of cluster {settings.cluster_id} is known; name one with --endpoint.")
         endpoints = [parse_endpoint(_scheme(settings) + address) for address in addresses]
@@ -124,8 +126,6 @@ class ClusterClient:
         if isinstance(self.target, Endpoint):
             return self.router.ask(Survey, "GET", path)
         admins, nodes = self._addresses()
-        if not admins and not nodes:
-            raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
         survey = asyncio.run(survey_as_operator(self.settings, admins, nodes))
         if isinstance(self.target, SettingsFiles) and not survey.reports and not any(survey.members.values()):
             raise UnreachableError(
@@ -214,6 +214,8 @@ class ClusterClient:
         if isinstance(settings, StorageNodeSettings):
             return settings.auto_admins, (settings.advertise or _reachable(settings.listen),)
         assert isinstance(settings, RouterSettings | ReplicatorSettings)
+        if not settings.auto_admins and not settings.seeds:
+            raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
         return settings.auto_admins, settings.seeds
 
 

@@ -140,6 +140,8 @@ class Status:
     """None while it is unused, or auto-admin has no leader."""
     encryption: EncryptionStatus | None = None
     """None while it is unused."""
+    own_addresses: tuple[str, ...] = ()
+    """Each router's `own_listen`. Routers of one machine may share the address in `processes`."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -168,6 +170,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         silent=frozenset(process.address for process in silent),
         survivors=dict(_survivors(catalog, replicas)),
         archive=next(_archives(members.values()), None),
+        own_addresses=tuple(each.address for each in _routers(members.values())),
         jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
     )
 
@@ -232,8 +235,13 @@ def _processes(
         if not node.removed:
             pid = reports[node.node].pid if node.node in reports else None
             yield ProcessRecord(node.name, "storagenode", region, node.zone, pid, node.address, node.metrics)
-    for router in sorted((each for reply in members.values() for each in reply.routers), key=lambda each: each.name):
-        yield ProcessRecord(router.name, "router", region, None, router.pid, router.address, router.metrics)
+    for router in _routers(members.values()):
+        address = router.advertised or router.address
+        yield ProcessRecord(router.name, "router", region, None, router.pid, address, router.metrics)
+
+
+def _routers(members: Iterable[admin_pb2.StatusReply]) -> list[common_pb2.RouterRecord]:
+    return sorted((each for reply in members for each in reply.routers), key=lambda each: each.name)
 
 
 def _auto_admin(name: str, member: admin_pb2.MemberRecord) -> AutoAdminStatus:

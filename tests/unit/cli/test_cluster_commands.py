@@ -127,3 +127,13 @@ def test_a_certificate_for_https_names_hosts_and_nothing_internal(
     files = TlsFiles(f"{directory}/https.pem", f"{directory}/https-key.pem", f"{directory}/ca.pem")
     with pytest.raises(TlsError, match="is not the certificate of"):
         TlsCredentials(files, "router", "c", now().timestamp)
+
+
+@pytest.mark.parametrize("command", ["status", "node list", "node drain node-1"])
+def test_the_cluster_file_alone_is_no_outage(
+    command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert _run("cluster", "init") == 0
+    assert _run(*command.split(), "--config", "cluster.toml") == 2
+    assert "add the file of one process" in capsys.readouterr().err

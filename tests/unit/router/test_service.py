@@ -13,9 +13,13 @@ from prometheus_client import CollectorRegistry, generate_latest
 from tests.support.fakes.router import CLUSTER
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.router.empty_admin import EmptyAutoAdmin
+from trizone.client.status_model import status_of
+from trizone.cluster.clients.survey import Survey
+from trizone.cluster.net.listener import bind
 from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.settings import RouterSettings
+from trizone.cluster.wire import admin_pb2
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 
@@ -195,3 +199,29 @@ async def test_a_connection_above_the_limit_is_closed(auto_admin, setting) -> No
     first.close()
     second.close()
     await router.stop()
+
+
+@pytest.mark.parametrize(
+    ("own", "shared", "shown"),
+    [
+        ("127.0.0.1", "127.0.0.1", "127.0.0.1:{0}"),
+        ("127.0.0.1", "0.0.0.0", "server:{1}"),
+        ("localhost", "[::]", "server:{1}"),
+        ("127.0.0.1", "named", "named:{1}"),
+        ("0.0.0.0", "named", "server:{0}"),
+    ],
+)
+async def test_status_shows_where_other_machines_reach_it(
+    auto_admin: EmptyAutoAdmin, monkeypatch: pytest.MonkeyPatch, own: str, shared: str, shown: str
+) -> None:
+    monkeypatch.setattr("socket.gethostname", lambda: "server")
+    monkeypatch.setattr("trizone.router.service.bind", lambda _, shared: bind("127.0.0.1:0", shared=shared))
+    auto_admin.open.set()
+    router = router_of(auto_admin, own_listen=f"{own}:0", listen=f"{shared}:0", auth="enforce", key_file="k")
+    await router.start()
+    ports = [each.port for each in router._listeners]
+    await router.stop()
+    reply = admin_pb2.StatusReply(routers=[router._record]).SerializeToString()
+    status = status_of("", Survey("us-east-1", b"", [], {"a:1": reply}))
+    assert status.processes[-1].address == shown.format(*ports)
+    assert status.own_addresses == (f"{own}:{ports[0]}",)
