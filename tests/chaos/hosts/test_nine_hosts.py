@@ -53,6 +53,8 @@ ENDPOINT = "https://db.example.com"
 DELAY_MS, WRITERS, WRITES_PER_STEP = 1, 2, 30
 ARCHIVE_LAG_S_MAX = 12
 """The most that the loss of all disks may cost, by backups.md."""
+ENCRYPTING_S_MAX = 40 + 90 + 10
+"""The rewrite on a busy machine, then `log_keep_seconds` and the checks, by encryption.md."""
 
 
 @pytest.fixture
@@ -156,7 +158,8 @@ async def upgrade(servers: Servers, version: Path) -> None:
         await servers.start(INSTALLED, name)
         await synced(servers, name)
     await servers.reaches("feature_level", SUPPORTED_LEVEL)
-    await shows(servers, "trizone tables", rf"{TABLE} .* (encrypting|on)$")
+    await shows(servers, "trizone tables", rf"{TABLE} .* on$", deadline_s=ENCRYPTING_S_MAX, poll_s=2.0)
+    assert not holds_plain_items(servers, *NODES)
 
 
 def encrypt(servers: Servers, *hosts: str) -> None:
@@ -244,11 +247,11 @@ async def measure_delay(servers: Servers, report: Report) -> None:
         report.say(f"round trip from {ZONE[source]} to {ZONE[target]}: median {statistics.median(times):.2f} ms")
 
 
-async def shows(servers: Servers, command: str, line: str, host: str = ADMINS[0]) -> None:
+async def shows(servers: Servers, command: str, line: str, host: str = ADMINS[0], **waiting: float) -> None:
     async def shown() -> bool:
         return bool(re.search(f"(?m)^{line}", await servers.operate(command, host)))
 
-    await until(shown, f"{command} shows {line}")
+    await until(shown, f"{command} shows {line}", **waiting)
 
 
 async def synced(servers: Servers, *names: str) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
-from tests.simulation.encryption.stories import STORIES, tell
+from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
+from tests.simulation.encryption.stories import STORIES, restart, tell, until
 from tests.simulation.harness.seeds import ENCRYPTION_FAILED, fresh_seeds
 from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS
 from tests.simulation.scenarios.encryption import run_encryption
@@ -40,3 +43,27 @@ def test_every_mutant_is_found(name):
 def test_without_its_mutant_a_plan_finds_nothing(plan):
     outcome = run_encryption(1, plan)
     assert not outcome.violations, outcome.report()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_plain_entries_go_soon_after_their_retention_under_load(seed):
+    async def story(made):
+        cluster, now = made.cluster, asyncio.get_running_loop().time
+        await made.start()
+        await made.write(40)
+        cluster.keys.configured = True
+        for member in (cluster.auto_admin, *cluster.nodes):
+            await made.write(5)
+            await restart([member], power_lost=False)
+            await asyncio.sleep(2.0)
+        await until(made, lambda: all(each.store.encrypted for node in cluster.nodes for each in node.hosted_all()), 30)
+        rewritten = now()
+        while not claims_encryption(cluster):
+            assert now() - rewritten < 90 + 10
+            assert await made.put(40)
+            await asyncio.sleep(0.5)
+        assert now() - rewritten > 90
+        assert not [found for member in cluster.nodes for found in plain_copies(member)]
+
+    tell(story, seed=seed, partitions=3, zones=(2, 2, 2), log_keep_seconds=90.0, log_bytes_max=64 << 20)
