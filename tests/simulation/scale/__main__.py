@@ -17,6 +17,8 @@ def main() -> int:
     parser.add_argument("--partitions-per-node", type=int, default=50)
     parser.add_argument("--events", nargs="*", choices=EVENTS[1:], default=EVENTS[1:], help="after the cold start")
     options, violations = parser.parse_args(), []
+    if min(options.nodes) < 6 or options.partitions_per_node < 1:
+        parser.error("--nodes needs at least 6, for a spare in each zone, and --partitions-per-node at least 1")
     gc.disable()  # all processes share one heap, and one of them would pay for its collection
     print("| nodes | event | s | changes | process | messages | KB | of the catalog | CPU, ms | longest step, ms |")
     print("| --: | --- | --: | --: | --- | --: | --: | --: | --: | --: |")
