@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 
 from trizone.autoadmin.catalog.actions import Action
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters, first_change
@@ -37,6 +38,9 @@ CALM_SECONDS, CALM_SECONDS_WITH_SILENCE = 10.0, 2.0
 REPAIR_PAUSES = 10
 """Repair planning takes at most one part in this many of the elapsed time."""
 
+BRIEF_SECONDS = 0.005
+"""After a longer pass of planning, heartbeats and reports get as much time as it took."""
+
 STALL_SECONDS = 1.0
 """Of one stall of auto-admin, at most this much counts as the silence of others."""
 
@@ -46,6 +50,8 @@ DEFAULT_RULES = Rules()
 
 Make = Callable[[Catalog], CatalogChange | None]
 """Computes a change of the newest catalog; None when there is nothing to change. May raise ApiError."""
+SlowMake = Callable[[Catalog], Awaitable[CatalogChange | None]]
+"""The same with pauses, during which other changes wait."""
 
 
 class Control:
@@ -85,7 +91,7 @@ class Control:
         """The time by which silence is measured."""
         return self.running_time.now()
 
-    async def change(self, make: Make) -> Topology:
+    async def change(self, make: Make | SlowMake) -> Topology:
         """Commit and publish a change, and return the new topology. Cancelling the caller does not interrupt it.
 
         Raises NotLeader if nothing was done, and LeadershipLost if the outcome is unknown.
@@ -114,13 +120,14 @@ class Control:
         """Whether the catalog may grow."""
         return has_room(self.topology)
 
-    async def _change(self, make: Make) -> Topology:
+    async def _change(self, make: Make | SlowMake) -> Topology:
         async with self._turn:
             member = self._member
             if member is None or not member.serving:
                 raise NotLeader
             try:
-                change = make(self._catalog)
+                made = make(self._catalog)
+                change = await made if isinstance(made, Awaitable) else made
             except ApiError:
                 self._check_newest()
                 raise
@@ -264,8 +271,14 @@ class Control:
                 continue
             if not self.topology.version:  # a new cluster; watchers treat version 0 as no catalog
                 await self.attempt(self._first_change)
-            for action in self._plan():
-                await self.attempt(lambda catalog, action=action: perform(action, catalog))  # type: ignore[misc]
+            now = self.now()
+            actions = self._plan_tables()
+            self._look_by, took = self._repairs_due, self.now() - now
+            for action in actions:
+                await self.attempt(partial(self._renewed, action))
+            await _rest(took)
+            if now >= self._repairs_due:
+                await self.attempt(self._repair)
 
     def _first_change(self, catalog: Catalog) -> CatalogChange | None:
         """A new cluster starts at the newest level that its founding members support."""
@@ -275,7 +288,7 @@ class Control:
         levels = [member.level_limit, *(peer.supported_level for peer in member.peers if peer.replica)]
         return first_change(self._cluster_id, min(levels))
 
-    async def attempt(self, make: Make) -> None:
+    async def attempt(self, make: Make | SlowMake) -> None:
         """As `change`, for work that is planned again later: a failure is only logged."""
         try:
             await self.change(make)
@@ -284,14 +297,30 @@ class Control:
         except Exception:  # the next report triggers a retry
             _log.exception("a planned change could not be made")
 
-    def _plan(self) -> list[Action]:
-        now = self.now()
-        actions = self._index_delay.due(plan_tables(self.topology, self.view), now, self.topology.table)
-        self._look_by = self._repairs_due
-        if now >= self._repairs_due:
-            actions += plan_repairs(self.topology, self.view, now, self._rules)
-            after = self.now()
-            self._repairs_due = after + max(REPAIR_SECONDS, REPAIR_PAUSES * (after - now))
-            is_heard = self.view.live(after) >= self.topology.nodes.keys()
-            self._look_by = after + (CALM_SECONDS if is_heard else CALM_SECONDS_WITH_SILENCE)
-        return actions
+    def _plan_tables(self) -> list[Action]:
+        return self._index_delay.due(plan_tables(self.topology, self.view), self.now(), self.topology.table)
+
+    def _renewed(self, action: Action, catalog: Catalog) -> CatalogChange | None:
+        """Plans again if other changes came first. A stream of them would otherwise outdate every plan."""
+        if action.planned_on != catalog.topology.at:
+            action = next((each for each in self._plan_tables() if type(each) is type(action)), action)
+        return perform(action, catalog)
+
+    async def _repair(self, catalog: Catalog) -> CatalogChange | None:
+        """Plans in its turn, so that no other change outdates the plan."""
+        action, spent, began = None, 0.0, self.now()
+        for action in plan_repairs(catalog.topology, self.view, began, self._rules):
+            if action is not None:
+                break
+            spent += (took := self.now() - began)
+            await _rest(took)
+            began = self.now()
+        self._repairs_due = began + max(REPAIR_SECONDS, REPAIR_PAUSES * spent)
+        is_heard = self.view.live(began) >= self.topology.nodes.keys()
+        self._look_by = began + (CALM_SECONDS if is_heard else CALM_SECONDS_WITH_SILENCE)
+        return None if action is None else perform(action, self._catalog)
+
+
+async def _rest(seconds: float) -> None:
+    if seconds > BRIEF_SECONDS:
+        await asyncio.sleep(seconds)

@@ -26,8 +26,9 @@ MOVES_AT_ONCE = 16
 def plan_leaders(situation: Situation) -> Iterator[PreferLeader]:
     """The preferred-leader hints to change."""
     if situation.rules.leaders == "gathered":
-        return _gathered(situation)
-    return iter(_Spread(situation).steps())
+        yield from _gathered(situation)
+    else:
+        yield from _Spread(situation).steps()
 
 
 def _gathered(situation: Situation) -> Iterator[PreferLeader]:

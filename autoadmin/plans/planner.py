@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
 from trizone.autoadmin.catalog.actions import (
@@ -33,34 +33,38 @@ from trizone.dynamo.table import Index, Table, Throughput
 PARTITION_READ_UNITS = 3_000  # per second: DynamoDB's limit for one partition
 PARTITION_WRITE_UNITS = 1_000
 PARTITIONS_MIN_PROVISIONED = 3
-STEPS_MAX = 2_000
+STEPS_MAX = 500
 """Of one change of the catalog, which every process applies without a pause. The next plan has the other steps."""
 
 _Zones = dict[str, list[NodePlace]]
 
 
-def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> list[Action]:
+def plan_repairs(wanted: Topology, seen: View, now: float, rules: Rules) -> Iterator[Action | None]:
     """Plan replica and leader moves, and the follow-up steps of moves in progress.
 
     A plan changes each partition at most once, so the next step is based on the updated record.
+    None is yielded between passes over the partitions, so that the caller can do other work.
     """
-    if seen.newest_copy > wanted.at:
-        return []  # auto-admin has lost its state, and knows less than the nodes do
+    if not seen.nodes or seen.newest_copy > wanted.at:
+        return  # no node has reported yet, or auto-admin has lost its state and knows less than they do
     situation = Situation.of(wanted, seen, now, rules)
+    yield from situation.prepare()
     budget = Budget.of(situation)
-    steps = list(plan_orders(situation, seen))
-    steps += plan_members(situation, budget)
-    steps += plan_balance(situation, budget)
-    steps += plan_leaders(situation)
     first: dict[int, Step] = {}
-    for step in steps:
-        first.setdefault(step.partition, step)
-    actions: list[Action] = []
+    for steps in (
+        plan_orders(situation, seen),
+        plan_members(situation, budget),
+        plan_balance(situation, budget),
+        plan_leaders(situation),
+    ):
+        yield None
+        for step in steps:
+            first.setdefault(step.partition, step)
+    yield None
     if first:
-        actions.append(ChangePartitions(wanted.at, tuple(first.values())[:STEPS_MAX]))
+        yield ChangePartitions(wanted.at, tuple(first.values())[:STEPS_MAX])
     if replaced := _replaced_nodes(situation):
-        actions.append(RemoveNodes(wanted.at, replaced))
-    return actions
+        yield RemoveNodes(wanted.at, replaced)
 
 
 def _replaced_nodes(situation: Situation) -> tuple[int, ...]:

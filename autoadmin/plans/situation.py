@@ -48,6 +48,19 @@ class Situation:
         """The situation at `now`, on the clock of `seen`."""
         return cls(topology, health(topology, seen, now, rules.replace_after), rules, seen)
 
+    def prepare(self) -> Iterator[None]:
+        """Fill the caches that take a pass over all partitions, and yield after each."""
+        passes: tuple[Callable[[], object], ...] = (
+            lambda: where(self.topology.partitions, _is_unusual),
+            lambda: holders(self.topology),
+            lambda: self.loads,
+            lambda: self.leaders,
+            lambda: self.unsteady,
+        )
+        for fill in passes:
+            fill()
+            yield
+
     @cached_property
     def leaders(self) -> dict[int, LeaderSeen]:
         """By partition."""

@@ -1,5 +1,6 @@
 """Large clusters heal, and a storage node's work follows its own partitions and not the cluster's size."""
 
+import asyncio
 from collections import Counter
 from unittest.mock import patch
 
@@ -7,6 +8,7 @@ import pytest
 
 from tests.simulation.harness.seeds import fresh_seeds
 from tests.simulation.scenarios.scale import Scale, ScalePlan, draw_scale, run_scale
+from trizone.autoadmin.catalog.changes import next_change
 from trizone.autoadmin.plans import members
 from trizone.storagenode.replicas.peers import Peers
 
@@ -23,6 +25,25 @@ def test_a_planner_that_overlooks_steady_partitions_is_found():
     with patch.object(members, "_steady_ones_to_change", return_value=()):
         (violation,) = run_scale(1, ScalePlan(seconds=1, nodes=9, partitions_per_node=3)).violations
     assert "are not rebuilt" in violation
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("event", ["new tables", "lost node"])
+def test_a_stream_of_catalog_changes_holds_up_no_plan(event):
+    class Busy(Scale):
+        async def _idle(self):
+            for _ in range(3):
+                self.cluster.auto_admin.process.start(self._change_always())
+
+        async def _change_always(self):
+            while True:
+                await self._control.change(slow_change)
+
+    async def slow_change(catalog):
+        await asyncio.sleep(0.05)
+        return next_change(catalog)
+
+    assert not Busy(1, ScalePlan(nodes=9, partitions_per_node=3, events=("cold start", "idle", event))).run().violations
 
 
 def test_a_node_links_only_to_its_peers_and_starts_with_its_own_catalog():

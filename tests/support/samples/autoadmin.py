@@ -68,4 +68,4 @@ def report(node: int, serving: Sequence[tuple[int, int]] = (), dropped: Sequence
 
 def plan(wanted: Topology, seen: View, now: float, rules: Rules = Rules()) -> list[Action]:  # noqa: B008 - frozen
     """The next safe steps; empty when there is nothing to do. `now` is on the clock of `seen`."""
-    return [*plan_tables(wanted, seen), *plan_repairs(wanted, seen, now, rules)]
+    return [*plan_tables(wanted, seen), *filter(None, plan_repairs(wanted, seen, now, rules))]

@@ -113,4 +113,7 @@ class Partition:
 
     def replica(self, replica: int) -> ReplicaPlace | None:
         """The replica of this id, if it is a member."""
-        return next((place for place in self.replicas if place.replica == replica), None)
+        for place in self.replicas:
+            if place.replica == replica:
+                return place
+        return None

@@ -170,7 +170,7 @@ def test_a_drain_moves_sealed_parents_too():
     plane = Plane(per_zone=2)
     left, right = plane.seal(plane.order())
     plane.apply(with_draining(plane.catalog, left.replicas[2].node, draining=True))
-    (action,) = plan_repairs(plane.topology, plane.view(), plane.now, plane.rules)
+    (action,) = filter(None, plan_repairs(plane.topology, plane.view(), plane.now, plane.rules))
     assert {step.partition for step in action.steps if isinstance(step, AddReplica)} == {1, left.id, right.id}
 
 
