@@ -14,6 +14,7 @@ from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.strangers import Strangers
 from trizone.cluster.catalog.convert import node_from_wire
+from trizone.cluster.clients.admin import RESUME_SECONDS
 from trizone.cluster.net.transport import Stream, TransportError
 from trizone.cluster.runtime.tasks import Tasks, TurnLimit
 from trizone.cluster.wire import node_pb2
@@ -44,6 +45,7 @@ class NodeSessions:
         self._tasks = tasks
         self._sessions: dict[int, Stream] = {}  # by node
         self._turns = TurnLimit(REPORTS_PER_TURN)
+        self._started_at = control.now()
         self._told_removed: set[int] = set()
 
     async def serve(self, stream: Stream) -> None:
@@ -102,9 +104,11 @@ class NodeSessions:
         """The version from which a node gets deltas, so that a failover does not send the whole catalog to all.
 
         Any other copy is replaced: after a rollback of auto-admin, its version may be of a history that was lost.
+        A rollback takes a restart, so a node's last update must be younger than this process.
         """
         at = report.catalog_epoch, report.catalog_version
-        is_trusted = at == self._control.topology.at or (report.resumes and at <= self._control.inherited)
+        resumes = report.resumes and self._control.now() - self._started_at > RESUME_SECONDS
+        is_trusted = at == self._control.topology.at or (resumes and at <= self._control.inherited)
         return at if is_trusted else (0, 0)
 
     async def _refuse_old_node(self, report: node_pb2.Report, stream: Stream) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.clients.admin import AdminClient, Updates
+from trizone.cluster.clients.admin import RESUME_SECONDS, AdminClient, Updates
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.clock import Clock
@@ -19,8 +19,6 @@ from trizone.storagenode.reports import NodeState, ReportDelta
 
 METHOD = "Node/Session"
 RECONNECT_SECONDS = 0.2
-RESUME_SECONDS = 30.0
-"""A session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
 WHOLE_INTERVALS = 30
 """Intervals between full reports. Those in between carry only changes."""
 PAUSES, PAUSE_MAX = 10, 0.1

@@ -14,6 +14,14 @@ from trizone.cluster.wire.node_pb2 import Report
     ids=["current", "a failover", "away during a rollback", "perhaps of a lost history", "ahead"],
 )
 def test_only_a_copy_of_this_history_is_continued(version, resumes, sent_from):
-    control = SimpleNamespace(inherited=(1, 110), topology=SimpleNamespace(at=(1, 120)))
+    assert trusted(version, resumes, age_s=60) == sent_from
+
+
+def test_a_process_that_may_just_have_been_rolled_back_continues_no_older_copy():
+    assert trusted(105, resumes=True, age_s=20) == (0, 0)
+
+
+def trusted(version, resumes, age_s):
+    control = SimpleNamespace(inherited=(1, 110), topology=SimpleNamespace(at=(1, 120)), now=[age_s, 0].pop)
     report = Report(catalog_epoch=1, catalog_version=version, resumes=resumes)
-    assert NodeSessions(control, *[None] * 5)._trusted_copy(report) == sent_from
+    return NodeSessions(control, *[None] * 5)._trusted_copy(report)

@@ -20,6 +20,8 @@ from trizone.dynamo.errors import ApiError
 
 ELECTION_PAUSE = 0.2
 """Seconds between two rounds of the members while none of them leads."""
+RESUME_SECONDS = 30.0
+"""A node's session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
 
 _STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
 
