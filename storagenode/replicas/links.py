@@ -83,6 +83,7 @@ class AppendLane:
         self._link = link
         self._collect = collect
         self._stream: Stream | None = None
+        self._is_new = True
         self._frames: list[bytes] = []
         self._votes: replication_pb2.PeerFrame | None = None
         self._vote_count = 0
@@ -108,8 +109,11 @@ class AppendLane:
             self._wake()
 
     def push_vote(self, partition: int, message: Message) -> None:
-        """As `push`, in one frame with the other votes and orders of this turn of the event loop."""
-        if self._stream is None:
+        """As `push`, in one frame with the other votes and orders of this turn of the event loop.
+
+        One frame waits for the first connection: a new partition may be the first that the two nodes share.
+        """
+        if self._stream is None and (self._frames or not self._is_new):
             return
         if self._votes is None:
             self._votes = self._link.frame()
@@ -174,6 +178,7 @@ class AppendLane:
             try:
                 self._stream = await self._link.open(self._method)
             except TransportError:
+                self._disconnected()
                 await self._link.pause()
                 continue
             self._link.connected()
@@ -188,10 +193,13 @@ class AppendLane:
             finally:
                 self._sender.close()
                 self._stream.close()
-                self._stream = None
-                self._close_votes()
-                self._frames.clear()
+                self._disconnected()
             await self._link.pause()
+
+    def _disconnected(self) -> None:
+        self._stream, self._is_new = None, False
+        self._close_votes()
+        self._frames.clear()
 
     def _wake(self) -> None:
         if self._sender is not None:

@@ -88,7 +88,7 @@ class Replica:
 
 @asynccontextmanager
 async def linked(
-    replica: Replica, now: Callable[[], float] = lambda: 0.0, control: Pipe | None = None
+    replica: Replica, now: Callable[[], float] = lambda: 0.0, control: Pipe | None = None, early=()
 ) -> AsyncIterator[tuple[PeerLink, Pipe]]:
     """A running link on whose far end sits the test; the pipe of its live lane."""
     pipes: list[Pipe] = []
@@ -118,6 +118,8 @@ async def linked(
         "127.0.0.1:1",
         LeaderBeats(),
     )
+    for message in early:
+        link.send(replica, message)
     running = asyncio.ensure_future(link.run())
     try:
         async with asyncio.timeout(5):
@@ -212,6 +214,13 @@ async def test_a_node_that_had_nothing_to_answer_for_long_was_not_silent() -> No
         now += 0.01
         link.beat()
         assert pipe.closed.is_set()
+
+
+@pytest.mark.parametrize("count", [1, 3 * PARTITIONS_PER_TURN])
+async def test_one_frame_of_votes_waits_for_the_first_connection(count):
+    async with linked(Replica(), early=[VoteRequest(OURS, THEIRS, 1, 0, 0)] * count) as (_, pipe), asyncio.timeout(5):
+        assert len((await pipe.sent.get()).votes.requests) == min(count, PARTITIONS_PER_TURN)
+        assert pipe.sent.empty()
 
 
 async def test_votes_of_one_turn_share_bounded_frames_and_stay_ahead_of_a_later_beat() -> None:
