@@ -350,6 +350,7 @@ class StorageNode:
             self.keys,
             self.plain,
             self._guard,
+            self.replicas.touched,
         )
         self._events: NodeEvents = NodeEvents(
             peers,

@@ -18,7 +18,7 @@ from trizone.storagenode.state.changes.readers import INDEX
 from trizone.storagenode.state.locked import committed_seal
 
 SCAN_ALWAYS_MAX = 128
-"""With at most this many replicas, every report scans all of them."""
+"""With at most this many replicas, every report scans those that had events."""
 SCAN_SECONDS = 0.9
 """The scan interval with more replicas: just under the default report interval."""
 
@@ -83,6 +83,7 @@ class ReplicaReports:
     def __init__(self, clock: Clock, replicas: ReplicaDirectory, propagation: Propagation) -> None:
         self._clock = clock
         self._replicas = replicas
+        self._watchlist = replicas.watchlist(lambda hosted: hosted.feeds_readers)  # indexes fill without an event
         self._propagation = propagation
         self._states: Mapping[int, object] = {}
         self._reports: dict[int, node_pb2.ReplicaReport] = {}
@@ -94,7 +95,7 @@ class ReplicaReports:
         self._touched[partition] = None
 
     def touch_all(self) -> None:
-        """The next report looks at every replica."""
+        """The next report has every replica as it is then."""
         self._scanned_at = NEVER
 
     def states(self) -> Mapping[int, object]:
@@ -116,7 +117,8 @@ class ReplicaReports:
         touched, self._touched = self._touched, {}
         if len(self._states) <= SCAN_ALWAYS_MAX or now - self._scanned_at >= SCAN_SECONDS:
             self._scanned_at = now
-            touched = dict.fromkeys([*self._states, *[hosted.partition_id for hosted in self._replicas]])
+            touched |= dict.fromkeys(self._states.keys() - self._replicas.open.keys())
+            touched.update((hosted.partition_id, None) for hosted in self._watchlist())
         new, gone = {}, []
         for partition in touched:
             if (hosted := self._replicas.get(partition)) is None:

@@ -46,6 +46,8 @@ class ReplicaContext:
     keys: NodeKeys
     plain: PlainData
     guard: DowngradeGuard
+    touched: set[int]
+    """`ReplicaDirectory.touched`."""
 
     @property
     def short_of_space(self) -> bool:

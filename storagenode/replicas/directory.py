@@ -17,6 +17,9 @@ class ReplicaDirectory:
         """Partition → replica that is just being opened or dropped."""
         self.get: Callable[[int], HostedReplica | None] = self.open.get
         """This node's replica of a partition."""
+        self.touched: set[int] = set()
+        """Partitions whose replica was opened or has had an event, since a `watchlist` was last read."""
+        self._watchlists: list[set[int]] = []
         self._notes: list[dict[int, Any]] = []
 
     def __iter__(self) -> Iterator[HostedReplica]:
@@ -27,6 +30,24 @@ class ReplicaDirectory:
         hosted = self.open.get(partition)
         return self.changing.get(partition) == replica or (hosted is not None and hosted.replica.replica == replica)
 
+    def watchlist(self, keeps: Callable[[HostedReplica], object]) -> Callable[[], list[HostedReplica]]:
+        """For periodic work that must not cost anything for idle replicas.
+
+        Returns a function that lists the replicas that were touched since its last call, or passed `keeps` then.
+        """
+        self._watchlists.append(listed := set(self.open))
+
+        def read() -> list[HostedReplica]:
+            for each in self._watchlists:
+                each |= self.open.keys() & self.touched
+            self.touched.clear()
+            found = [self.open[partition] for partition in sorted(listed) if partition in self.open]
+            listed.clear()
+            listed.update(hosted.partition_id for hosted in found if keeps(hosted))
+            return found
+
+        return read
+
     def notes(self) -> dict[int, Any]:
         """A new dictionary by partition, whose entries go with their replicas. Add none for a dropped replica."""
         self._notes.append({})
@@ -36,6 +57,8 @@ class ReplicaDirectory:
         """Remove the notes on a dropped replica."""
         for notes in self._notes:
             notes.pop(partition, None)
+        for listed in self._watchlists:
+            listed.discard(partition)
 
     def close(self) -> None:
         """Close every store without syncing."""

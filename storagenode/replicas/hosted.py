@@ -141,8 +141,13 @@ class HostedReplica:
         self.events.role_changed(self)
         self._propose_schema()
 
-    def _replace_machine(self, parent: PartitionMachine | None) -> None:
+    def touch(self) -> None:
+        """Count an event that has no effects to `perform`."""
         self.steps += 1
+        self._context.touched.add(self.partition_id)
+
+    def _replace_machine(self, parent: PartitionMachine | None) -> None:
+        self.touch()
         self.partition = self._context.machine(self.store, parent)
         self.locked = isinstance(self.partition, LockedMachine)
         if self.locked:
@@ -230,6 +235,7 @@ class HostedReplica:
         """Perform the core's effects in order. `framed`: the encoded `effects.append`, if available."""
         context, events = self._context, self.events
         self.steps += effects is not NOTHING
+        context.touched.add(self.partition_id)
         if effects.save is not None:
             context.log.append_hard_state(self.partition_id, effects.save)
         if (covered := effects.covered) is not None:

@@ -311,6 +311,7 @@ class Replicas:
     def _forget(self, hosted: HostedReplica) -> None:
         """Also end its reference cycles: a node rarely collects old garbage, and never what it had at its start."""
         self._directory.forget(hosted.partition_id)
+        self._snapshots.forget(hosted.partition_id, hosted.replica.replica)
         self._context.stale_reads.forget(hosted.store)
         hosted.applying.detach()
         hosted.replica.release_parts()
@@ -354,6 +355,7 @@ class Replicas:
         if partition is not None:
             hosted.keys = partition.keys
         self._hosted[partition_id] = hosted
+        hosted.touch()
         self._events.watch(hosted)
         return hosted
 

@@ -180,4 +180,4 @@ def _report(hosted: HostedReplica, report: SplitReport | None) -> None:
     """The next periodic report to auto-admin includes this."""
     if report != hosted.split_report:
         hosted.split_report = report
-        hosted.steps += 1
+        hosted.touch()

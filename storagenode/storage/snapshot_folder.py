@@ -217,7 +217,11 @@ class SnapshotFolder:
         """Remove all snapshots of a dropped replica."""
         for snapshot in list(self._of(partition, replica)):
             self.remove(snapshot)
-        self._found.pop((partition, replica), None)
+
+    def forget(self, partition: int, replica: int) -> None:
+        """Free what is known of a dropped replica, unless it has a snapshot again. Only on the thread that adds."""
+        if not self._found.get((partition, replica)):
+            self._found.pop((partition, replica), None)
 
     def remove(self, snapshot: Snapshot) -> None:
         """Remove a snapshot: its manifest first, then its data. Safe to repeat."""

@@ -24,8 +24,6 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
 
 SWEEP_SECONDS = 0.25
-CALM_SWEEPS = 4
-"""While there are no marks and no new log entries, only one sweep in this many checks every partition."""
 MARK_SECONDS = 2.0
 """A leader resolves a mark after observing it for this long, or this long after its coordinator's last sign of life.
 
@@ -51,9 +49,8 @@ class Settling:
 
     def __init__(self, parts: NodeParts, requests: RequestExecutor) -> None:
         self._clock = parts.clock
-        self._flusher = parts.flusher
         self._tasks = parts.tasks
-        self._replicas = parts.replicas
+        self._watchlist = parts.replicas.watchlist(lambda hosted: hosted.partition.marks or _is_ledger(hosted))
         self._topology = parts.topology
         self._requests = requests
         self._under_way: set[tuple[int, bytes]] = set()  # (partition, attempt); no attempt: its expired rows
@@ -64,27 +61,20 @@ class Settling:
 
     async def run(self) -> None:
         """Sweep periodically, until cancelled."""
-        calm = flushes = 0
         while True:
             await asyncio.sleep(SWEEP_SECONDS)
-            calm = calm + 1 if self._flusher.flushes == flushes else 0
-            flushes = self._flusher.flushes
-            if self._seen or self._ledger.walks or calm < CALM_SWEEPS or calm % CALM_SWEEPS == 0:
-                self.sweep()
+            self.sweep()
 
     def sweep(self) -> None:
-        """Check every partition once."""
+        """Check the ledger and every partition with marks once."""
         seen, self._seen = self._seen, {}
-        for hosted in self._replicas:
+        for hosted in self._watchlist():
             partition = hosted.partition_id
-            is_ledger = hosted.partition.schema is not None and hosted.partition.schema.internal == ledger.PURPOSE
-            if not (is_ledger or hosted.partition.marks):
-                continue
             if hosted.partition.marks and hosted.partition.split is None:
                 self._sweep_marks(hosted, seen.get(partition, {}))
             if not hosted.owns_keys:
                 self._ledger.walks.pop(partition, None)
-            elif is_ledger:
+            elif _is_ledger(hosted):
                 self._sweep_rows(hosted)
 
     def _start(self, hosted: HostedReplica, what: bytes, work: Coroutine[Any, Any, None]) -> None:
@@ -135,3 +125,7 @@ class Settling:
 
     def _now_ms(self) -> int:
         return int(self._clock.wall() * 1000)
+
+
+def _is_ledger(hosted: HostedReplica) -> bool:
+    return hosted.partition.schema is not None and hosted.partition.schema.internal == ledger.PURPOSE

@@ -32,7 +32,7 @@ class TimeToLive:
 
     def __init__(self, clock: Clock, replicas: ReplicaDirectory, interval: float) -> None:
         self._clock = clock
-        self._replicas = replicas
+        self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
         self._spared: dict[int, set[bytes]] = {}  # row keys that the last sweep left, by partition
 
@@ -40,7 +40,7 @@ class TimeToLive:
         """Sweep until cancelled."""
         while True:
             await asyncio.sleep(self._interval)
-            replicas = list(self._replicas)
+            replicas = self._watchlist()
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
             for hosted in replicas:

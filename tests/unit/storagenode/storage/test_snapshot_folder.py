@@ -77,6 +77,17 @@ def test_the_newest_counts_and_the_older_ones_go(disk: SimulatedDisk) -> None:
     assert disk.list("data/snapshots") == []
 
 
+def test_a_snapshot_that_ends_during_the_drop_can_still_be_removed(disk, monkeypatch):
+    folder = open_folder(disk)
+    put(folder, 10, b"old")
+    with monkeypatch.context() as patch:
+        patch.setattr(folder, "remove", lambda old, remove=folder.remove: (remove(old), put(folder, 20, b"late")))
+        folder.remove_all(PARTITION, REPLICA)
+    folder.forget(PARTITION, REPLICA)
+    folder.remove_all(PARTITION, REPLICA)
+    assert disk.list("data/snapshots") == []
+
+
 def test_what_never_became_a_snapshot_leaves_nothing(disk: SimulatedDisk) -> None:
     folder = open_folder(disk)
     writer = folder.begin(PARTITION, REPLICA, 10)
