@@ -6,7 +6,8 @@ import asyncio
 import logging
 from collections.abc import Iterator, Sequence
 
-from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.catalog.record_map import where
+from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.user import User
 from trizone.router.admin.policy_lint import policy_warnings
@@ -33,12 +34,16 @@ async def watch_policies(catalog: RouterCatalog, file_users: Sequence[User], set
         await catalog.wait_for(topology.epoch, topology.version + 1, IDLE_SECONDS)
 
 
+def _may_have_policy(record: CatalogTable) -> bool:
+    return bool(record.table.name and (record.table.resource_policy or record.table.stream_attachments))
+
+
 def _policies(topology: Topology, file_users: Sequence[User]) -> Iterator[tuple[str, str, bool]]:
     """Each policy's name in the log, its document, and whether it is a resource policy."""
     for user in (*file_users, *(record.user for record in topology.users.values())):
         for name, document in user.policies.items():
             yield f"policy {name} of user {user.name}", document, False
-    for record in (each for each in topology.tables.values() if each.table.name):
+    for record in where(topology.tables, _may_have_policy):
         if record.table.resource_policy:
             yield f"policy of table {record.table.name}", record.table.resource_policy, True
         for label, attached in record.table.stream_attachments.items():

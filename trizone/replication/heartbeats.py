@@ -15,6 +15,7 @@ Invariants:
 from __future__ import annotations
 
 import struct
+from bisect import bisect_left
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from random import Random
@@ -69,8 +70,7 @@ class LeaderBeats:
         self._answered = first_sequence
         self._answered_sent_at = NEVER
         self._enrolled: dict[int, tuple[int, int]] = {}
-        self._packed_pairs: dict[int, bytes] = {}
-        self._packed: bytes | None = b""
+        self._packed = b""
         self._refused: dict[int, float] = {}
         self._moved: dict[int, tuple[int, int]] = {}
 
@@ -78,18 +78,24 @@ class LeaderBeats:
         """This node leads `partition` in `epoch`."""
         known = self._enrolled.get(partition)
         if known is None or known[0] != epoch:
+            self._repack(partition, _PAIR.pack(partition, epoch))
             self._enrolled[partition] = (epoch, self._sequence + 1)
-            self._packed_pairs[partition] = _PAIR.pack(partition, epoch)
             self._refused.pop(partition, None)
-            self._packed, self.changed = None, True
+            self.changed = True
 
     def withdraw(self, partition: int) -> None:
         """This node no longer leads `partition`; what was confirmed for it no longer counts."""
-        if self._enrolled.pop(partition, None) is not None:
-            del self._packed_pairs[partition]
-            self._packed = None
+        self._repack(partition, b"")
+        self._enrolled.pop(partition, None)
         self._refused.pop(partition, None)
         self._moved.pop(partition, None)
+
+    def _repack(self, partition: int, pair: bytes) -> None:
+        """Insert, replace or remove the partition's pair."""
+        offsets = range(0, len(self._packed), _PAIR.size)
+        start = _PAIR.size * bisect_left(offsets, (partition,), key=lambda at: _ID.unpack_from(self._packed, at))
+        end = start + _PAIR.size * (partition in self._enrolled)
+        self._packed = b"".join((self._packed[:start], pair, self._packed[end:]))
 
     def commit_moved(self, partition: int, position: int) -> None:
         """Includes the commit position in every beat until one of them is answered."""
@@ -110,8 +116,6 @@ class LeaderBeats:
         self._sent[self._sequence] = now
         if len(self._sent) > _SENT_KEPT:
             del self._sent[next(iter(self._sent))]
-        if self._packed is None:
-            self._packed = b"".join(map(self._packed_pairs.__getitem__, sorted(self._packed_pairs)))
         self.changed = False
         commits = b"".join(_PAIR.pack(partition, moved[0]) for partition, moved in self._moved.items())
         return Beat(self._sequence, self._packed, commits)

@@ -383,12 +383,15 @@ def _ids_by(
     name_of: Callable[[Table], str], known: Mapping[str, int], before: Topology, update: CatalogUpdate
 ) -> Mapping[str, int]:
     """Table ids by name, after a delta. Some tables have none, such as those that hold the rows of global indexes."""
-    if not update.tables and not update.removed_tables:
+    tables, removed = [record.table for record in update.tables], set(update.removed_tables)
+    replaced = filter(None, map(before.table, (*removed, *(table.id for table in tables))))
+    old = {name_of(table): table.id for table in replaced if name_of(table)}
+    new = {name_of(table): table.id for table in tables if name_of(table) and table.id not in removed}
+    if old == new:
         return known
-    ids, new, removed = dict(known), [record.table for record in update.tables], set(update.removed_tables)
-    for old in filter(None, map(before.table, (*removed, *(table.id for table in new)))):
-        ids.pop(name_of(old), None)
-    ids.update((name_of(table), table.id) for table in new if name_of(table) and table.id not in removed)
+    ids = {**known, **new}
+    for name in old.keys() - new.keys():
+        ids.pop(name, None)
     return ids
 
 
