@@ -46,6 +46,7 @@ def capacity_tasks(admission: Admission, settings: AutoAdminSettings, clock: Clo
         return admission.consumption.minutes(table, clock.boottime())
 
     return [
+        lambda _: admission.expire(),
         lambda catalog: with_scaled_tables(catalog, settings.region, minutes, clock.wall()),
         lambda catalog: peaks.change(catalog, admission.consumption.peak, clock.boottime()),
     ]

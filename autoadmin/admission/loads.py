@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Container
 from typing import Final
 
 from trizone.autoadmin.admission.sketches import KeyHistogram, TopKeys
@@ -133,6 +134,10 @@ class Loads:
         """The share of a partition's load that its hottest partition key has."""
         known = self._partitions.get(partition)
         return known.hottest_share() if known else 0.0
+
+    def keep_only(self, partitions: Container[int]) -> None:
+        """Forget the partitions that have left the catalog."""
+        self._partitions = {each: known for each, known in self._partitions.items() if each in partitions}
 
     def expire(self, now: float) -> None:
         """Forget idle partitions."""

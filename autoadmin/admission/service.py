@@ -43,7 +43,6 @@ class Admission:
         report, now = admission_pb2.UsageReport.FromString(message), self._clock.boottime()
         if report.cluster_id != self._control.topology.cluster_id:
             return b""
-        self._expire(now)
         for usage in report.partitions:
             self.loads.add(usage, now)
             self.consumption.add(usage.table, usage.read.consumed, usage.write.consumed, now)
@@ -58,7 +57,6 @@ class Admission:
         topology = self._control.topology
         if request.cluster_id != topology.cluster_id:
             return b""
-        self._expire(now)
         loads = [self.loads.of(each.id, now) for each in topology.partitions.values() if each.table == request.table]
         return admission_pb2.HotKeysReply(
             collections=_hottest((load.collections, load.traffic) for load in loads),
@@ -76,11 +74,14 @@ class Admission:
         busiest = sorted(loads.keys() & partitions.keys(), key=lambda each: -loads[each].traffic)[:BUSIEST_PARTITIONS]
         return [(partitions[each], self.loads.hottest_share(each)) for each in busiest]
 
-    def _expire(self, now: float) -> None:
+    def expire(self) -> None:
+        """Forget what is idle or deleted. Call it periodically."""
+        now = self._clock.boottime()
         if now - self._expired_at >= EXPIRE_SECONDS:
             self._expired_at = now
             self._budgets.expire(now)
             self.loads.expire(now)
+            self.loads.keep_only(self._control.topology.partitions)
             for each in (self.consumption, self._recently_consumed, self._recently_refused):
                 each.keep_only(self._control.topology.tables)
 

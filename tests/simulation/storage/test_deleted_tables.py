@@ -36,7 +36,8 @@ TABLE = {
 BOUNDED = {
     *("Topology.removals", "FairQueue._flows", "IndexReadGate._deadlines"),  # by a count
     *("RequestMetrics._tables", "RequestMetrics._named", "ReplicatedLog.entries", "MemoryState._records"),
-    *("Loads._partitions", "Consumption._minutes", "_Generation.buckets"),  # by their age
+    *("KeyHistogram._weights", "TopKeys._weights", "TopKeys._floors", "_PartitionLoad._trends"),  # the ledger's keys
+    *("Consumption._minutes", "_Generation.buckets"),  # by their age
     *("Segments._files", "Segments.numbers", "Segments._sizes", "SegmentAges._since", "FrameFiles.frames"),
     *("Positions.epochs", "Positions.locations", "Log._epochs", "Log._starts"),  # both lines: by the log
     "LmdbEnvironment._copies",  # one for each store
