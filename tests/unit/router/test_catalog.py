@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.support.fakes.router import CLUSTER, table
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.convert import table_to_wire, update_to_wire
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace
@@ -371,3 +372,20 @@ async def test_a_change_in_doubt_is_repeated_only_if_the_caller_allows_it(world:
     assert leader.asked == []
     await admin_client.AdminClient(world.transport, ["a:1"]).call(*call)
     assert len(leader.asked) == 1
+
+
+def test_each_long_time_without_auto_admin_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    async def story() -> None:
+        world = World()
+        world.catalog.start()
+        for version, (seconds, warnings) in enumerate([(60, 1), (5, 0), (60, 1)], 1):
+            caplog.clear()
+            await asyncio.sleep(seconds)
+            await world.admin(update(version))
+            assert await world.catalog.wait_for(1, version, 10.0)
+            await asyncio.sleep(60)
+            assert caplog.text.count("no auto-admin answers as the leader at a:1, b:1;") == warnings
+            await world.servers.pop().stop()
+        await world.catalog.close()
+
+    run_virtual(story())

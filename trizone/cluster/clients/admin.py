@@ -22,6 +22,8 @@ ELECTION_PAUSE = 0.2
 """Seconds between two rounds of the members while none of them leads."""
 RESUME_SECONDS = 30.0
 """A node's session that begins this soon after the last update needs only the changes. Leaders send one every 10 s."""
+WARN_SECONDS = 10.0
+"""A process that finds no leader for this long says so. An election or a restart takes less."""
 
 _STATUS = {"InternalServerError": 500, "ServiceUnavailable": 503}
 
@@ -56,6 +58,7 @@ class AdminClient:
         self._transport = transport
         self._addresses = list(addresses)
         self._leader = ""
+        self._warn_at: float | None = None
 
     async def call(
         self,
@@ -124,7 +127,23 @@ class AdminClient:
             self._demote(address)
             if served:
                 break
+        if served:
+            self._warn_at = None
+        elif self._addresses:
+            self._warn_if_due()
         return served
+
+    def _warn_if_due(self) -> None:
+        """Once for each time without a leader."""
+        now = asyncio.get_running_loop().time()
+        if self._warn_at is None:
+            self._warn_at = now + WARN_SECONDS
+        elif now >= self._warn_at:
+            self._warn_at = float("inf")
+            _log.warning(
+                "no auto-admin answers as the leader at %s; check that they run, and auto_admins and the TLS settings",
+                ", ".join(sorted(self._addresses)),
+            )
 
     async def _call_member(
         self, address: str, method: str, message: bytes, kind: type[Reply], seconds: float
