@@ -47,6 +47,8 @@ class Write:
     value: str | None
     began: float
     ended: float
+    changed: bool = True
+    """Deleting an item that the region does not have changes nothing, and so wins over no write."""
 
 
 @dataclass
@@ -99,16 +101,18 @@ class Load:
             count += 1
             key, value = str(dice.randrange(ITEMS)), f"{region.name}/{number}/{count}"
             deletes = dice.random() < 0.3
-            began, ended = time.time(), math.inf
+            began, ended, changed = time.time(), math.inf, True
             with suppress(GaveUp, Refused):
                 if deletes:
-                    await client.call("DeleteItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
+                    request = {"TableName": TABLE, "Key": {"id": {"S": key}}, "ReturnValues": "ALL_OLD"}
+                    changed = "Attributes" in await client.call("DeleteItem", request)
                 else:
                     item = {"id": {"S": key}, "value": {"S": value}}
                     await client.call("PutItem", {"TableName": TABLE, "Item": item})
                 ended = time.time()
                 region.succeeded += 1
-            region.writes.setdefault(key, []).append(Write(region.name, None if deletes else value, began, ended))
+            write = Write(region.name, None if deletes else value, began, ended, changed)
+            region.writes.setdefault(key, []).append(write)
         if client is not None:
             await client.close()
 
@@ -174,7 +178,7 @@ def wrong_winners(regions: list[Region], left: dict[str, str]) -> list[str]:
         writes = [write for region in regions for write in region.writes.get(key, [])]
         if not writes:
             continue
-        latest = max((write.began for write in writes if write.ended < math.inf), default=0.0)
+        latest = max((write.began for write in writes if write.changed and write.ended < math.inf), default=0.0)
         possible = {write.value for write in writes if write.ended >= latest}
         if left.get(key) not in possible:
             found.append(f"{key} is {left.get(key)}, and can only be one of {sorted(map(str, possible))}")
