@@ -97,6 +97,8 @@ class SnapshotSource:
         try:
             data = await self._executor.run(partial(sending.reader.chunk, chunk))
         except (SnapshotCorrupt, OSError) as error:
+            if self._sending.get(request.partition) is not sending:  # its file was closed meanwhile: no damage
+                return _Reply(state=_Reply.PACED)
             _log.error("a snapshot is rebuilt for a follower: %s", error)
             self._close(request.partition)
             await self._copier.give_up(sending.reader.snapshot)

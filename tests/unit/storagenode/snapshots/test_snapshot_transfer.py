@@ -271,6 +271,27 @@ def test_a_newer_one_does_not_disturb_the_one_under_way() -> None:
     run(story)
 
 
+@pytest.mark.parametrize("closer", ["a second follower", "idleness"])
+def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
+    async def story(transfer):
+        source, snapshot, calls = transfer.source.source, transfer.source.put(12), []
+
+        async def slow(work):
+            calls.append(work)
+            if len(calls) == 2 and closer == "idleness":
+                source._close(PARTITION)
+            elif len(calls) == 2:
+                await source._begin(transfer.source.fake, 0)
+            return work()
+
+        source._executor = Mock(run=slow)
+        await asyncio.wait_for(transfer.fetch(), 30)
+        assert transfer.source.folder.newest(PARTITION, LEADER) == snapshot
+        assert transfer.content() == CONTENT
+
+    run(story)
+
+
 def test_who_waits_for_anothers_state_has_none_to_give() -> None:
     async def story(transfer: Transfer) -> None:
         transfer.source.put(12)
