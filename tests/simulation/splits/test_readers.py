@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.harness import client
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM, run_splitting
 from trizone.storagenode.feeds import propagation
@@ -36,7 +37,9 @@ async def five_generations(table, width):
                 cut_off.enter_context(table.index_cut_off())
                 cut_off.enter_context(table.region_cut_off(WEST))
             elif generation == 3:
-                assert await table.versions(WEST) != table.newest != await table.versions(IndexName=INDEX["IndexName"])
+                with patch.object(client, "PATIENCE", (2.0, 5.0)):  # the router waits 1 s for an index that is behind
+                    indexed = await table.versions(IndexName=INDEX["IndexName"])
+                assert await table.versions(WEST) != table.newest != indexed
                 cut_off.close()
             chosen = table.random.sample(parents, min(width, len(parents)))
             parents = [child for each in chosen for child in await table.split(each, kill=each is chosen[0])]
