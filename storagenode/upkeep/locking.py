@@ -174,6 +174,7 @@ class Locking:
             self._is_fetching = True
             # A snapshot of its own may exist up to its position.
             hosted.replica.snapshots.want_state(hosted.partition.applied.position + 1)
+            hosted.touch()
             self._tasks.essential(self._fetch(hosted, hosted.replica.leader))
 
     def _may_fetch(self, hosted: HostedReplica) -> bool:
@@ -189,6 +190,7 @@ class Locking:
     async def _fetch(self, hosted: HostedReplica, source: int) -> None:
         await self._installer.mend(hosted, source)
         hosted.replica.snapshots.want_no_state()
+        hosted.touch()
         self._left_by_fetch[hosted] = _deferred_bytes(hosted)
         self._is_fetching = False
         self.wake()

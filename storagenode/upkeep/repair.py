@@ -207,8 +207,10 @@ class Repairs:
             if hosted.dropped:  # the log has forgotten it too
                 return False
             replica.snapshots.want_state(max(hosted.damage.covers, self._log.snapshot_position(hosted.partition_id)))
+            hosted.touch()
             hopeful |= await self._installer.mend(hosted, source)
             replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
+            hosted.touch()
             if not hosted.damage.reason:
                 return True
         if not hopeful:

@@ -5,7 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from unittest.mock import patch
 
+import pytest
+
+from tests.simulation.encryption.stories import follower_without_keys, tell
 from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.scenarios.splits import draw_plan, run_splits
+from tests.simulation.scenarios.storm import Plan, run_storm
 from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.encoder import CatalogEncoder
 from trizone.cluster.catalog.topology import CatalogUpdate
@@ -29,6 +34,27 @@ def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
 
     with patch.object(replica_reports, "SCAN_ALWAYS_MAX", 0):
         run(1, story, partitions=6, in_memory=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "play",
+    [lambda: tell(follower_without_keys), lambda: run_storm(2, Plan()), lambda: run_splits(2, draw_plan(2))],
+    ids=["fetches", "storm", "splits"],
+)
+def test_no_reported_state_changes_without_an_event(play):
+    refresh, stale = replica_reports.ReplicaReports._refresh, []
+
+    def checked(reports):
+        refresh(reports)
+        for hosted in reports._replicas:
+            state = replica_reports.replica_state(hosted, reports._propagation.filled(hosted))
+            if state != reports._states[hosted.partition_id]:
+                stale.append((state, reports._states[hosted.partition_id]))
+
+    with patch.object(replica_reports.ReplicaReports, "_refresh", checked):
+        play()
+    assert not stale
 
 
 def test_the_catalog_copy_encodes_only_what_changed():

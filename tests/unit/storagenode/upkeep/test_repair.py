@@ -28,6 +28,7 @@ class FakeHosted:
     partition_id: int = PARTITION
     replica: Any = field(default_factory=lambda: SimpleNamespace(replica=REPLICA, role="follower", leader=902))
     nodes: dict[int, int] = field(default_factory=lambda: {REPLICA: 1, 902: 2, 903: 3})
+    touch: Any = field(default=lambda: None)
 
 
 def repairs_of(node: Any, disk: Any) -> Repairs:
