@@ -146,7 +146,7 @@ class SnapshotCopier:
     async def sync_one(self, replicas: Iterable[HostedReplica]) -> None:
         """Once an hour each store is synced, so that a file system that fails is noticed before it is needed."""
         now = self._clock.boottime()
-        for hosted in replicas:
+        for hosted in (each for each in replicas if not each.replica.lacks_state):  # its store may be swapped
             if now - self._synced_at.setdefault(hosted.partition_id, now) > SYNC_SECONDS:
                 async with self.bulk:
                     if not hosted.dropped:
