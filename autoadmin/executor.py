@@ -309,6 +309,7 @@ class Control:
     async def _repair(self, catalog: Catalog) -> CatalogChange | None:
         """Plans in its turn, so that no other change outdates the plan."""
         action, spent, began = None, 0.0, self.now()
+        self._repairs_due = self._look_by = began + REPAIR_SECONDS  # in case the plan fails
         for action in plan_repairs(catalog.topology, self.view, began, self._rules):
             if action is not None:
                 break
