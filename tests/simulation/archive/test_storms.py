@@ -37,7 +37,9 @@ MUTANTS = {
 }
 
 
-@pytest.mark.parametrize("seed", [3, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 25))])
+@pytest.mark.parametrize(
+    "seed", [10, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 25) if seed != 10)]
+)
 def test_restores_match_the_history_under_all_faults(seed):
     outcome = run_backup_storm(seed)
     assert not outcome.violations, outcome.report()

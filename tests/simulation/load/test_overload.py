@@ -53,7 +53,7 @@ def test_successful_work_levels_off(seed):
     ("mutant", "seed", "finding"),
     [
         (take_slowness_for_silence, SCANS, "successful requests a second"),
-        (queue_without_bound, LARGE_PUTS, "MB of requests at once"),
+        pytest.param(queue_without_bound, LARGE_PUTS, "MB of requests at once", marks=pytest.mark.slow),
         pytest.param(read_for_nobody, SCANS, "after it", marks=pytest.mark.slow),
     ],
 )
