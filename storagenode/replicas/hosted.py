@@ -65,6 +65,8 @@ class HostedReplica:
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
         self.dropped = False
+        self.fetching = False
+        """Whether a snapshot is being fetched, even in vain. One of its own could then get the same files."""
         self.led_epoch = 0  # the last epoch in which it led
         self.steps = 0
         """A counter that rises with every event on the replica."""

@@ -234,7 +234,8 @@ class SnapshotCopier:
 def has_state(hosted: HostedReplica) -> bool:
     """Whether the replica has a state that is not about to be replaced by a fetched snapshot."""
     replica = hosted.replica
-    return not (hosted.dropped or replica.log_only or replica.lacks_state or replica.wanted_snapshot is not None)
+    fetches = hosted.fetching or replica.wanted_snapshot is not None
+    return not (hosted.dropped or replica.log_only or replica.lacks_state or fetches)
 
 
 def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:

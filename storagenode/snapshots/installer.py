@@ -116,6 +116,7 @@ class Installer:
             self._busy.discard(hosted.partition_id)
 
     async def _bring_back(self, hosted: HostedReplica) -> None:
+        hosted.fetching = True
         try:
             snapshot = await self._fetch(hosted)
             if snapshot is not None:
@@ -124,6 +125,8 @@ class Installer:
             if not self._copier.space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
             await self._pause_after_failure()
+        finally:
+            hosted.fetching = False
 
     async def _pause_after_failure(self) -> None:
         """Wait for `RETRY_SECONDS`, or until a full disk has space again."""

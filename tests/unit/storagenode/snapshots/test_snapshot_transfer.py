@@ -26,6 +26,7 @@ from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.snapshots.copier import has_state
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.space.disk_space import DiskSpace
@@ -47,6 +48,7 @@ class FakeReplica:
     leader: int = LEADER
     wanted_snapshot: int | None = None
     lacks_state: bool = False
+    log_only: bool = False
 
 
 @dataclass
@@ -56,6 +58,7 @@ class FakeHosted:
     replica: FakeReplica
     partition_id: int = PARTITION
     dropped: bool = False
+    fetching: bool = False
     damage: Damage = NO_DAMAGE
     nodes: dict[int, int] = field(default_factory=lambda: {LEADER: SOURCE_NODE, REPLICA: NODE})
 
@@ -288,6 +291,23 @@ def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
         await asyncio.wait_for(transfer.fetch(), 30)
         assert transfer.source.folder.newest(PARTITION, LEADER) == snapshot
         assert transfer.content() == CONTENT
+
+    run(story)
+
+
+def test_a_replica_that_gets_its_state_elsewhere_takes_no_snapshot_until_its_fetch_ends():
+    async def story(transfer):
+        hosted, may_take = transfer.target.fake, []
+        transfer.source.put(12)
+
+        def derived(_, reply):
+            hosted.replica.wanted_snapshot = None
+            may_take.append(has_state(hosted))
+            return reply
+
+        transfer.wire.fault = derived
+        await transfer.target.installer._work(hosted)
+        assert [*may_take, has_state(hosted)] == [False, True]
 
     run(story)
 
