@@ -27,7 +27,7 @@ REGIONS_FAILED: Final = (6, 37)
 STRONG_FAILED: Final = (75, 188, 213)
 """The same for `--scenario strong`."""
 
-SPLITS_FAILED: Final = ()
+SPLITS_FAILED: Final = (810011,)
 """The same for `--scenario splits`."""
 
 TRIGGERS_FAILED: Final = ()

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from unittest.mock import patch
 
 from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
-from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, unequal_replicas
+from tests.simulation.checkers.replicas import all_served, converged, describe, left_over, topology_of, unequal_replicas
 from tests.simulation.faults.keys import turn_on_encryption
 from tests.simulation.faults.splits import Splitter
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS, Storm
@@ -186,10 +186,21 @@ class Scenario(ABC):
             await self.settled(SERVES_AGAIN_SECONDS)
 
     async def settled(self, seconds: float) -> None:
-        """Wait until every partition serves with equal replicas. Raises Failed."""
-        if not await self.cluster.until(lambda: converged(self.cluster), seconds):
+        """Wait until every partition serves with equal replicas. Raises Failed.
+
+        Splits while a node was down leave its zone uneven. The moves that follow get `MOVED_SECONDS`, like all others.
+        """
+        cluster, moves = self.cluster, set()
+
+        def has_converged() -> bool:
+            moves.update(each.id for each in topology_of(cluster).partitions.values() if each.leaving and each.parent)
+            return converged(cluster)
+
+        if await cluster.until(has_converged, seconds):
+            return
+        if not moves or not await cluster.until(has_converged, MOVED_SECONDS - seconds):
             raise Failed(
-                f"{seconds:g} s after healing not every partition serves with equal replicas:\n{describe(self.cluster)}"
+                f"{seconds:g} s after healing not every partition serves with equal replicas:\n{describe(cluster)}"
             )
 
 
