@@ -20,7 +20,7 @@ import uvloop
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.features import TooOldError
 from trizone.cluster.monitoring.telemetry import configure_logging
-from trizone.cluster.runtime.allocator import keep_freed_memory
+from trizone.cluster.runtime.allocator import keep_freed_memory, release_freed_memory
 from trizone.cluster.settings import S, SettingsError
 from trizone.cluster.system.processes import raise_file_limit
 
@@ -93,6 +93,7 @@ async def _until_signal(settings: S, main: Main[S]) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
+    release_freed_memory()
     try:
         await main(settings, stop)
     except ExceptionGroup as failures:

@@ -100,3 +100,26 @@ def test_buffers_of_large_messages_are_not_asked_of_the_kernel_each_time() -> No
         for how in ("as it is", "kept")
     }
     assert faults["kept"] < faults["as it is"] / 10, faults
+
+
+BURST = """
+import asyncio, os
+from trizone.cluster import process
+from trizone.cluster.runtime import allocator
+def resident_megabytes():
+    return int(open("/proc/self/statm").read().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 20
+async def main(*_):
+    bodies = [b"x" * 60_000 for _ in range(1_000)]
+    peak, bodies = resident_megabytes(), bodies[9::10]
+    async with asyncio.timeout(20):
+        while resident_megabytes() > peak - 40:
+            await asyncio.sleep(0.01)
+allocator.RELEASE_INTERVAL_S = 0.01
+asyncio.run(process._until_signal(None, main))
+"""
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="the C library has no malloc_trim")
+def test_a_service_returns_the_memory_of_a_burst() -> None:
+    done = subprocess.run([sys.executable, "-c", BURST], capture_output=True, check=False, text=True)
+    assert done.returncode == 0, done.stderr

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from trizone.cluster.system.kernel import mallopt
+from trizone.cluster.system.kernel import malloc_trim, mallopt
 
 MMAP_BYTES = 2 << 20
 TRIM_BYTES = 16 << 20
+RELEASE_INTERVAL_S = 30.0
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
 _DEFAULT_MMAP_BYTES = 128 << 10
 
@@ -28,6 +30,16 @@ def keep_freed_memory() -> None:
         mallopt(_M_MMAP_THRESHOLD, MMAP_BYTES)
         mallopt(_M_TRIM_THRESHOLD, TRIM_BYTES)
         _tuned.set()
+
+
+def release_freed_memory() -> None:
+    """Return the heap's free pages to the kernel, now and at intervals while the event loop runs.
+
+    By itself, malloc returns only the end of the heap, so one live block there would keep the memory of a whole burst.
+    """
+    if malloc_trim is not None:
+        malloc_trim(0)
+        asyncio.get_running_loop().call_later(RELEASE_INTERVAL_S, release_freed_memory)
 
 
 @contextmanager

@@ -20,6 +20,7 @@ def c_function(name: str) -> Any:
 
 
 mallopt = c_function("mallopt")
+malloc_trim = c_function("malloc_trim")
 
 
 @cache
