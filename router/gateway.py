@@ -393,6 +393,7 @@ class _RequestHandler:
         self._answer(self.protocol.encode(body, self.operation.shape, self.request_id), "")
 
     def fail(self, error: ApiError) -> None:
+        error = error.detached()
         if self.replans and isinstance(error, TableLockedError) and self.operation.may_write:
             error = in_doubt(error.message)  # an earlier plan may have written
         self._answer(self.protocol.encode_error(error, self.request_id, self._gateway._arns), error.type, error.message)

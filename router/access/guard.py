@@ -118,7 +118,7 @@ class Guard:
                 check_identity(account, ask, caller.circumstances, self._region)
                 return
             except ApiError as error:
-                refusals.append(error)
+                refusals.append(error.detached())
         self._refuse(refusals[0], caller.circumstances.address, account.name)
 
     def _refuse(self, error: ApiError, address: str, user: str) -> None:

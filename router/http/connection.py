@@ -36,6 +36,7 @@ UNKNOWN_BODY_BYTES = 1 << 20
 HALF_CLOSED_SECONDS = 0.5
 """A client that has closed its socket looks like one that has only stopped sending. Its requests get this much time."""
 
+_NO_PARSER = httptools.HttpRequestParser(None)  # a connection and its own parser form a reference cycle
 _log = logging.getLogger(__name__)
 
 
@@ -160,7 +161,7 @@ class HttpConnection(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Release the connection. Pending responses are discarded."""
-        self._transport = None
+        self._transport, self._parser = None, _NO_PARSER
         _abandon(self.server, self._pending)
         self._pending.clear()
         self._release_body()

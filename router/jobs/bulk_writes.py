@@ -86,7 +86,7 @@ def _invalid(table: Table, writes: Iterable[BulkWrite]) -> dict[bytes, ApiError]
         try:
             validate_index_keys(table, load(write.item or b"{}"))
         except ApiError as error:
-            errors[write.key] = error
+            errors[write.key] = error.detached()
     return errors
 
 

@@ -193,6 +193,7 @@ class Backlog:
         queue = self.queues[key]
         waiting = queue.popleft()
         waiting.has_left = True
+        waiting.step = waiting.may_run = _always  # they may refer to `waiting`, and the cycle would hold the reply
         self._load.remove(waiting.size)
         self._bytes -= waiting.size
         if self._cancellable.get(waiting.id) is waiting:

@@ -59,6 +59,15 @@ class ApiError(Exception):
         self.current_message = current_message
         self.reasons = reasons
 
+    def detached(self) -> ApiError:
+        """Drop the frames, for an error that is kept as a value. A cycle through them would hold the whole request."""
+        error: BaseException | None = self
+        while error is not None:
+            earlier = error.__context__
+            error.__traceback__ = error.__context__ = error.__cause__ = None
+            error = earlier
+        return self
+
     @property
     def qualified_type(self) -> str:
         """The value of `__type` in the answer's body."""

@@ -80,7 +80,7 @@ def _parsed(body: dict[str, Any]) -> _Member:
     except ApiError as error:
         if error.type == "SerializationException":
             raise  # the request itself cannot be read
-        member.error = error
+        member.error = error.detached()
     return member
 
 
@@ -94,7 +94,7 @@ async def _find_tables(members: list[_Member], context: RequestContext) -> None:
         try:
             own_table_name(name, context.region, context.account_id)
         except ApiError as error:
-            member.error = error
+            member.error = error.detached()
             continue
         member.table = context.catalog.find(name)
         if member.table is None and not refreshed:
@@ -116,7 +116,7 @@ def _prepare(member: _Member, context: RequestContext, index: int) -> None:
             member.write = write_of(member.statement, member.values, member.table, member.body)
             member.call = member.write.call(context, index)
     except ApiError as error:
-        member.error = error
+        member.error = error.detached()
 
 
 def _get(member: _Member, select: Select, table: Table, context: RequestContext) -> Call:

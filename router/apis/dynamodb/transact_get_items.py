@@ -76,7 +76,7 @@ def _reads(gets: Sequence[_Get], tables: dict[str, Table]) -> list[Read]:
             check_key_paths(get.compiled, table)
             validate_key(table, get.key)
         except ApiError as error:
-            invalid[index] = error
+            invalid[index] = error.detached()
         else:
             row = row_key(table.keys, table.attribute_types, get.key)
             reads.append(Read(index, table, row, get.compiled.encoded_projection))

@@ -128,7 +128,7 @@ def _members(actions: Sequence[_Action], tables: dict[str, Table]) -> list[Trans
         try:
             members.append(_member(index, action, table))
         except ApiError as error:
-            invalid[index] = error
+            invalid[index] = error.detached()
     check_items_once(members)
     raise_invalid(len(actions), invalid)
     return members

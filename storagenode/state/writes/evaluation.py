@@ -99,7 +99,7 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     try:
         result = updates.apply_update(actions, before or load(update.key_attributes), values)
     except ApiError as error:
-        return Refused(error)
+        return Refused(error.detached())
     after = result.item
     size = item_size(after)
     if size > ITEM_SIZE_MAX:
@@ -125,7 +125,7 @@ def _check_indexes(table: Table, before: Item, after: Item, size: int) -> Refuse
     try:
         validate_index_keys(table, after, before)
     except ApiError as error:
-        return Refused(error)
+        return Refused(error.detached())
     if size + local_entries_size(table, after, size) > ITEM_SIZE_MAX:
         return Refused(update_too_large())
     return None

@@ -1,4 +1,4 @@
-"""Everything at once, for `--minutes`. A run leaves its logs and `evidence.pickle` in the test's temporary folder."""
+"""Everything at once, for `--minutes`. A failed run leaves its logs and `evidence.pickle` in its temporary folder."""
 
 import asyncio
 import pickle

@@ -11,6 +11,7 @@ from contextvars import Context
 from logging import Logger
 from types import CodeType, FunctionType, ModuleType
 
+from tests.support.garbage import is_product
 from trizone.cluster.catalog.record_map import RecordMap
 
 _SHARED = (type, ModuleType, CodeType, Logger, Context, asyncio.AbstractEventLoop)
@@ -33,25 +34,10 @@ def retained(root: object, skipped: Container[str]) -> Counter[str]:
     return counts
 
 
-def cyclic_garbage() -> Counter[str]:
-    """The product's objects that only a garbage collection frees, by class."""
-    gc.set_debug(gc.DEBUG_SAVEALL)
-    try:
-        gc.collect()
-        return Counter(type(each).__name__ for each in gc.garbage if _is_product(each))
-    finally:
-        gc.set_debug(0)
-        gc.garbage.clear()
-
-
-def _is_product(value: object) -> bool:
-    return any(str(kind.__module__).startswith("trizone.") for kind in type(value).__mro__)
-
-
 def _is_counted(value: object) -> bool:
     if value is None or isinstance(value, (int, float, str, bytes, *_SHARED)):
         return False
-    return _is_product(value) or not str(type(value).__module__).startswith("tests.")
+    return is_product(value) or not str(type(value).__module__).startswith("tests.")
 
 
 def _members(holder: str, value: object) -> list[tuple[str, object]]:
@@ -59,7 +45,7 @@ def _members(holder: str, value: object) -> list[tuple[str, object]]:
         return [(holder, cell) for cell in value.__closure__ or ()]
     if isinstance(value, RecordMap):  # without its edits, of which it keeps a fixed number
         return [(holder, member) for member in (*value.values(), value.selections, value.totals)]
-    if isinstance(value, _CONTAINERS) or not _is_product(value):
+    if isinstance(value, _CONTAINERS) or not is_product(value):
         return [(holder, member) for member in gc.get_referents(value)]
     slots = [name for kind in type(value).__mro__ for name in getattr(kind, "__slots__", ())]
     names = [*slots, *getattr(value, "__dict__", ())]

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 
 import msgspec
 import pytest
 
-from tests.simulation.checkers.retained import cyclic_garbage, retained
+from tests.simulation.checkers.retained import retained
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.shape import TRIMMING, Shape
 from tests.simulation.harness.stores import WatchedStores
 from tests.simulation.scenarios.bank import start
+from tests.support.garbage import cyclic_garbage
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 
@@ -76,7 +76,7 @@ async def live_and_die(cluster, client, table, seconds):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0, 40], ids=["brief", "with snapshots, scrubs and new leaders"])
-def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, request, seconds):
+def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, seconds):
     monkeypatch.setattr(WatchedStores, "_watched", lambda _, store, *__: store)  # it makes a cycle
     take = SnapshotCopier.take
 
@@ -85,7 +85,6 @@ def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, request
         return take(copier, hosted)
 
     monkeypatch.setattr(SnapshotCopier, "take", take_if_useful)
-    request.addfinalizer(gc.enable)
 
     async def main():
         cluster = SimulatedCluster(1, tmp_path, routers=1, shape=Shape(settings=SETTINGS))
@@ -95,16 +94,14 @@ def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, request
         )
         await start(cluster, client)
         processes = [admin.service, cluster.routers[0].router, *[member.node for member in cluster.nodes]]
-        gc.collect()
-        gc.disable()
-        for name in ("first", "second", "third"):
-            lives = asyncio.gather(*[live_and_die(cluster, client, f"{name}{n}", seconds) for n in range(CYCLES)])
-            await asyncio.sleep(seconds / 2)
-            cluster.nodes[0].hand_over_all()
-            await lives
-            await asyncio.sleep(70)
-            rounds.append(retained(processes, BOUNDED))
-        garbage = cyclic_garbage()
+        with cyclic_garbage() as garbage:
+            for name in ("first", "second", "third"):
+                lives = asyncio.gather(*[live_and_die(cluster, client, f"{name}{n}", seconds) for n in range(CYCLES)])
+                await asyncio.sleep(seconds / 2)
+                cluster.nodes[0].hand_over_all()
+                await lives
+                await asyncio.sleep(70)
+                rounds.append(retained(processes, BOUNDED))
         await cluster.close()
         assert not cluster.failures
         return rounds, garbage

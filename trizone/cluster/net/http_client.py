@@ -114,6 +114,13 @@ class _Response:
 
     async def read(self, reader: asyncio.StreamReader, bytes_max: int) -> tuple[HttpAnswer, bool]:
         """The answer, and whether the connection can be used again. Raises OSError and the parser's errors."""
+        try:
+            await self._parse(reader, bytes_max)
+        finally:
+            del self._parser  # it refers to this object, and the cycle would hold the body
+        return HttpAnswer(self._status, self._headers, b"".join(self._body)), self._keeps_alive
+
+    async def _parse(self, reader: asyncio.StreamReader, bytes_max: int) -> None:
         size = 0
         while not self._is_complete:
             if not (data := await reader.read(READ_BYTES)):
@@ -123,7 +130,6 @@ class _Response:
             if (size := size + len(data)) > bytes_max:
                 raise HttpError(f"The answer has more than {bytes_max >> 20} MB", past_limit=True)
             self._parser.feed_data(data)
-        return HttpAnswer(self._status, self._headers, b"".join(self._body)), self._keeps_alive
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")

@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager, closing, suppress
 
 import pytest
 
+from tests.support.garbage import cyclic_garbage
 from trizone.cluster.net import http_client
 from trizone.cluster.net.http_client import HttpClient, HttpError
 
@@ -53,6 +54,14 @@ async def test_answers_are_read_and_connections_kept_where_allowed(answer, close
             status, _, body = await ask(client)
             assert (status, body) == (200, b"hi")
         assert len(writers) == connections
+
+
+@pytest.mark.parametrize("answer", [OK, OK[:-1]])
+async def test_no_cycle_keeps_an_answer(answer):
+    async with serving(answer, closes=True) as (client, _):
+        with cyclic_garbage() as garbage, suppress(HttpError):
+            await ask(client)
+    assert not garbage
 
 
 @pytest.mark.parametrize("answer", [b"", OK[:20], OK[:-1], CHUNKED, b"SSH-2.0\r\n"])

@@ -9,6 +9,7 @@ import zlib
 import pytest
 
 from tests.support.fakes.router_http import Client, post
+from tests.support.garbage import cyclic_garbage
 from trizone.router.http.connection import PIPELINED_MAX
 
 MIB = 1 << 20
@@ -35,6 +36,15 @@ def test_a_request_in_pieces(size: int) -> None:
     for start in range(0, len(data), size):
         client.send(data[start : start + size])
     assert [received.body for received in client.received] == [b"x" * 300, b"y"]
+
+
+def test_a_closed_connection_leaves_no_cycle() -> None:
+    client = Client()
+    with cyclic_garbage() as garbage:
+        client.send(post())
+        client.connection.connection_lost(None)
+        del client.connection
+    assert not garbage
 
 
 def test_a_chunked_body() -> None:
