@@ -5,14 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from typing import cast
+from unittest.mock import patch
 
 import pytest
 
 from tests.support.fakes.autoadmin_world import ManualClock
 from tests.support.samples.autoadmin import CLUSTER
+from tests.support.simulated.machine import SimulatedClock
+from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, first_change
 from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotLeader
-from trizone.autoadmin.executor import Control
+from trizone.autoadmin.executor import REPAIR_SECONDS, Control
+from trizone.cluster.wire import node_pb2
 from trizone.dynamo.errors import ApiError, resource_in_use
 
 
@@ -96,3 +100,19 @@ async def test_what_a_client_gave_up_on_before_its_turn_is_not_added_later(contr
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(control.grow(_first), 0.001)
     assert (await control.change(lambda _: None)).at == (0, 0)
+
+
+def test_a_repair_plan_that_fails_is_repeated_only_after_a_pause():
+    async def main():
+        control = Control(CLUSTER, SimulatedClock())
+        control.replicate_by(FakeMember(control))
+        control.role_changed()
+        running = asyncio.create_task(control.run())
+        for _ in range(15):
+            control.heard(node_pb2.Report())
+            await asyncio.sleep(REPAIR_SECONDS / 10)
+        running.cancel()
+
+    with patch("trizone.autoadmin.executor.plan_repairs", side_effect=KeyError) as plan:
+        run_virtual(main())
+    assert plan.call_count == 2

@@ -155,3 +155,10 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(fails: int, a
     await node.finish()
     assert done == [*["reads 7 from 51"] * fails, "restored"]
     assert node.asked == asked, "the others are asked when it takes long"
+
+
+async def test_the_start_and_the_end_of_a_fetch_are_reported():
+    node, asked_at_touch = Node(at=1), []
+    node.hosted.touch = lambda: asked_at_touch.append(list(node.asked))
+    await node.repair()
+    assert asked_at_touch == [[], [902]]
