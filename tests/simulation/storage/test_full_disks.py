@@ -7,6 +7,7 @@ import errno
 import logging
 from functools import wraps
 from inspect import signature
+from unittest.mock import patch
 
 import orjson
 import pytest
@@ -16,6 +17,7 @@ from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
 from trizone.storagenode.metrics import StorageNodeMetrics
+from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 RESERVE = 128 << 10
@@ -370,6 +372,23 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
     await asyncio.sleep(3)
     assert await put(made) == {}
     assert not files(lost, "snapshots") + files(spare, "snapshots")
+
+
+@simulated(tables=(TABLE, "other"))
+async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
+    victim = made.node(follower(made))
+    await victim.crash()
+    await made.write(400)
+    await made.rest()
+    await made.rest()
+    with patch.object(
+        SnapshotCopier, "restore", side_effect=OSError(errno.ENOSPC, "No space left on device")
+    ) as restore:
+        victim.start()
+        assert await made.cluster.until(lambda: restore.called, 20)
+        before = set(files(victim, "snapshots"))
+        await load(made, "other", 50)
+        assert await made.cluster.until(lambda: set(files(victim, "snapshots")) - before, 20)
 
 
 @simulated(log_bytes_max=512 << 10)
