@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from tests.chaos.harness.relay import Relay
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.memory_transport import MESSAGES_WAITING_MAX, MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Stream, Transport, TransportError
@@ -201,3 +202,32 @@ async def test_a_crash_cuts_handlers_and_streams() -> None:
     assert await stream.receive() is None
     with pytest.raises(TransportError):
         await stream.send(b"")
+
+
+@pytest.mark.slow
+async def test_ends_that_only_listen_notice_a_silent_link() -> None:
+    """A router's catalog watch relies on this."""
+    ended = asyncio.Event()
+
+    async def echo(stream: Stream) -> None:
+        await _echo(stream)
+        ended.set()
+
+    serving, calling = GrpcTransport(local_streams=False), GrpcTransport(local_streams=False)
+    server = await serving.serve("127.0.0.1:0", Handlers(streams={"Text/Echo": echo}))
+    ports = [int(address.rpartition(":")[2]) for address in (_free_address(), server.address)]
+    relay = Relay("127.0.0.1", ports[0], lambda: ("127.0.0.1", ports[1]))
+    await relay.start()
+    try:
+        stream = await calling.open_stream(relay.address, "Text/Echo")
+        await stream.send(b"hello")
+        assert await stream.receive() == b"hello"
+        relay.delay = 1_000
+        async with asyncio.timeout(30):
+            assert await stream.receive() is None
+            await ended.wait()
+    finally:
+        await relay.stop()
+        await server.stop()
+        await calling.close()
+        await serving.close()
