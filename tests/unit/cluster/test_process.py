@@ -12,10 +12,12 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from trizone.cluster.process import StartError, run_service
+from trizone.cluster.runtime import allocator
 from trizone.cluster.settings import AutoAdminSettings
 
 SETTINGS = b'cluster_id = "c"\ndata = "d"\n'
@@ -123,3 +125,14 @@ asyncio.run(process._until_signal(None, main))
 def test_a_service_returns_the_memory_of_a_burst() -> None:
     done = subprocess.run([sys.executable, "-c", BURST], capture_output=True, check=False, text=True)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize(("cost", "interval"), [(0.002, 30), (0.1, 100)])
+async def test_a_heap_that_is_slow_to_trim_is_trimmed_less_often(cost, interval) -> None:
+    with (
+        patch.object(allocator, "malloc_trim"),
+        patch("time.thread_time", side_effect=[0, cost]),
+        patch.object(asyncio.get_running_loop(), "call_later") as call_later,
+    ):
+        allocator.release_freed_memory()
+    call_later.assert_called_once_with(interval, allocator.release_freed_memory)

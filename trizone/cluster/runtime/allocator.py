@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -12,6 +13,7 @@ from trizone.cluster.system.kernel import malloc_trim, mallopt
 MMAP_BYTES = 2 << 20
 TRIM_BYTES = 16 << 20
 RELEASE_INTERVAL_S = 30.0
+RELEASE_SHARE_MAX = 0.001
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
 _DEFAULT_MMAP_BYTES = 128 << 10
 
@@ -36,10 +38,13 @@ def release_freed_memory() -> None:
     """Return the heap's free pages to the kernel, now and at intervals while the event loop runs.
 
     By itself, malloc returns only the end of the heap, so one live block there would keep the memory of a whole burst.
+    A large, fragmented heap can block the loop for 100 ms, so the interval grows with that cost.
     """
     if malloc_trim is not None:
+        began = time.thread_time()
         malloc_trim(0)
-        asyncio.get_running_loop().call_later(RELEASE_INTERVAL_S, release_freed_memory)
+        interval = max(RELEASE_INTERVAL_S, (time.thread_time() - began) / RELEASE_SHARE_MAX)
+        asyncio.get_running_loop().call_later(interval, release_freed_memory)
 
 
 @contextmanager
