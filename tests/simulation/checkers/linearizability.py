@@ -54,28 +54,35 @@ def check_item(operations: Sequence[Operation], initial: Value = None, steps_max
 
 
 class _Search(Search[Operation, Value]):
+    def __init__(self, operations: Sequence[Operation], initial: Value) -> None:
+        super().__init__(operations, initial)
+        observed = {value for each in operations for value in (each.found, each.expected)}
+        self._effects = [
+            (
+                each.kind,
+                each.expected,
+                each.found if each.done else UNKNOWN,
+                UNKNOWN if isinstance(each.value, str) and each.value not in observed else each.value,
+            )
+            for each in self.operations
+        ]
+        """Equal for writes that no operation can tell apart."""
+
     def moves(self, mask: int, value: Value) -> Iterator[tuple[int, Value]]:
         """What may come next, with the value then: what is likelier to lead to the end first.
 
-        A read that fits now may go at once, without a second choice. Of unknown ones that ask the same, the oldest
-        speaks for all.
+        A read that fits now may go at once, without a second choice. Of writes with the same effect, only the one that
+        returned first is tried: in any valid order it can swap places with the others.
         """
-        changes: list[tuple[int, Value]] = []
-        doubtful: list[tuple[int, Value]] = []
-        asked: set[tuple[str, Value, Value]] = set()
-        for at in self.candidates(mask):
+        changes: dict[object, tuple[int, Value]] = {}
+        for at in sorted(self.candidates(mask), key=lambda at: self.operations[at].returned):
             operation = self.operations[at]
             fits, new_value = after(operation, value)
             if not fits:
                 continue
-            if operation.returned < FOREVER:
-                if operation.kind == "get" or operation.done is False:
-                    yield at, value
-                    return
-                changes.append((at, new_value))
-            elif new_value != value and (same := (operation.kind, operation.value, operation.expected)) not in asked:
-                asked.add(same)
-                doubtful.append((at, new_value))
-        # The one that returned first is likeliest to have been done first.
-        yield from sorted(changes, key=lambda move: self.operations[move[0]].returned)
-        yield from doubtful
+            if operation.returned < FOREVER and (operation.kind == "get" or operation.done is False):
+                yield at, value
+                return
+            if operation.returned < FOREVER or new_value != value:
+                changes.setdefault(self._effects[at], (at, new_value))
+        yield from changes.values()

@@ -133,7 +133,7 @@ def _random_history(random: Random) -> list[Operation]:
     for _ in range(random.randint(1, 6)):
         invoked = random.randrange(8)
         returned = invoked + random.randint(1, 6)
-        value, other = random.choice("ab"), random.choice(("a", "b", None))
+        value, other = random.choice("aabbcd"), random.choice(("a", "b", None))
         makers = (
             partial(put, invoked, returned, value),
             partial(put, invoked, returned, value, found=other),
@@ -171,7 +171,17 @@ def test_a_long_history_is_decided_quickly() -> None:
     assert check_item(history, steps_max=20_000) is None
 
 
+@pytest.mark.parametrize("outcome", [unknown, lambda answered: answered], ids=["unanswered", "answered"])
+def test_the_writes_that_pile_up_in_an_outage_get_a_verdict(outcome) -> None:
+    puts = [outcome(put(0, 1 + number / 100, f"value {number}")) for number in range(40)]
+    assert check_item([*puts, get(2, 3, "value 0")], steps_max=1_000) is None
+    assert check_item([*puts, get(2, 3, "value 41")], steps_max=1_000)
+    adds = [outcome(add(0, 1)) for _ in range(40)]
+    assert check_item([*adds, get(2, 3, 40)], steps_max=1_000) is None
+    assert check_item([*adds, get(2, 3, 41)], steps_max=1_000)
+
+
 def test_a_search_without_end_is_given_up() -> None:
-    history = [unknown(put(0, 1, f"value {number}")) for number in range(40)]
+    puts = [unknown(put(0, 1, f"value {number}")) for number in range(40)]
     with pytest.raises(Undecided):
-        check_item([*history, get(2, 3, "value 41")], steps_max=1_000)
+        check_item([*puts, get(2, 3, "value 41"), *(get(4, 5, each.value) for each in puts)], steps_max=1_000)
