@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import closing
 
 from tests.simulation.harness.cluster import SimulatedCluster
@@ -63,13 +63,13 @@ def topology_of(cluster: SimulatedCluster) -> Topology:
     return max(known, key=lambda topology: (topology.epoch, topology.version), default=Topology())
 
 
-def converged(cluster: SimulatedCluster) -> bool:
+def converged(cluster: SimulatedCluster, except_for: Container[int] = ()) -> bool:
     """Whether each partition has its replicas and a serving leader, and everything is applied everywhere."""
     replicas = replicas_of(cluster)
     return bool(replicas) and all(
         _is_settled(partition, replicas.get(partition.id, []))
         for partition in topology_of(cluster).partitions.values()
-        if partition.state in IN_USE
+        if partition.state in IN_USE and partition.id not in except_for
     )
 
 

@@ -142,7 +142,6 @@ class NodeMember(Member):
         self.folder = folder
         self.memory_stores = MemoryStores()
         self._synced: dict[str, int] = {}
-        self._cut_loses_power = False
         self.closed_cleanly = False
         self.disk_fails = False
         """Whether a failing disk is why this life may end with an error."""
@@ -160,10 +159,7 @@ class NodeMember(Member):
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
-        def cut_short() -> None:
-            self._cluster.start_work(self.crash(power_lost=self._cut_loses_power))
-
-        self.executors = [SimulatedExecutor(Random(self._random.getrandbits(62)), cut_short=cut_short) for _ in "lw"]
+        self.executors = [SimulatedExecutor(Random(self._random.getrandbits(62))) for _ in "lw"]
         seams = Seams(
             clock=self.clock,
             disk=self.disk,
@@ -211,7 +207,7 @@ class NodeMember(Member):
 
     def crash_at(self, operation: str, skipped: int, *, power_lost: bool) -> None:
         """Crash before the disk's operation of this kind that follows `skipped` others."""
-        left, self._cut_loses_power = skipped, power_lost
+        left = skipped
 
         def fault(found: str, _path: str) -> OSError | None:
             nonlocal left
@@ -219,6 +215,7 @@ class NodeMember(Member):
                 left -= 1
                 if left < 0:
                     self.disk.fault = None
+                    self._cluster.start_work(self.crash(power_lost=power_lost))
                     raise CutShort
             return None
 

@@ -2,8 +2,8 @@
 
 Messages pass as bytes. A stream is like a TCP connection: in order and whole until it breaks; in bad weather it is
 worse, repeats messages and mixes up their order. What is sent over a cut link, or to a machine that has lost power,
-vanishes, and with it the connection, though neither end is told before it next speaks over the mended link. A killed
-process's kernel, in contrast, tells the other end.
+vanishes, and with it the connection, though neither end is told before it next speaks over the mended link, or its
+keepalive does. A killed process's kernel, in contrast, tells the other end.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ from trizone.cluster.net.transport import Handlers, Server, Stream, TransportErr
 
 CONNECT_SECONDS = 1.0
 """How long it takes to find out that a machine cannot be reached."""
+KEEPALIVE_SECONDS = 6.0
+"""How long an end that only listens takes to notice a lost connection: gRPC's pause before a probe, and its timeout."""
 OVERTAKEN_SECONDS = 0.1
 """A message that is repeated, or overtaken, comes so much later at the most."""
 BUSY_SHARE = 0.1
@@ -186,7 +188,7 @@ class SimulatedStream:
         breaks = not vanishes and (self._lost_something or self._was_not_heard() or network.breaks())
         network.sent(self._here, self._there, self._method, message, lost=vanishes or breaks)
         if vanishes:
-            self._lost_something = True
+            self._lose()
         elif breaks:
             self._break_both()
         else:
@@ -199,6 +201,24 @@ class SimulatedStream:
                 self._free_at = arrives = max(self._free_at, arrives)
             network.later(arrives, self.other._take, message)
 
+    def _lose(self) -> None:
+        if not self._lost_something:
+            self._lost_something = True
+            self._probe_later()
+
+    def _probe_later(self) -> None:
+        self._network.later(asyncio.get_running_loop().time() + KEEPALIVE_SECONDS, self._probe)
+
+    def _probe(self) -> None:
+        """Real keepalive also ends a connection during a cut. Here, nothing may rely on that."""
+        if self._broken and self.other._broken:
+            return
+        if self._network.is_cut(self._here, self._there) or self.other._powerless:
+            self._probe_later()
+        else:
+            self.break_here()
+            self.other.break_here()
+
     def _was_not_heard(self) -> bool:
         """Whether the other end's messages got lost on a link that works again: no connection goes on without them."""
         return self.other._lost_something and not self._network.is_cut(self._there, self._here)
@@ -206,7 +226,7 @@ class SimulatedStream:
     def _take(self, message: bytes) -> None:
         if self._network.is_cut(self._there, self._here):
             self._network.lost += 1
-            self.other._lost_something = True
+            self.other._lose()
         elif not self._broken:
             self._inbox.append(message)
             self._arrived.set()
@@ -242,14 +262,16 @@ class SimulatedStream:
         """This end's machine is up again: it knows nothing of the stream, and will say so when spoken to."""
         if self._powerless:
             self._powerless = False
-            self.other._lost_something = True
+            self.other._lose()
 
     def _break_both(self) -> None:
         if self._broken:
             return
         self.break_here()
         network = self._network
-        if not network.is_cut(self._here, self._there):
+        if network.is_cut(self._here, self._there):
+            self._probe_later()
+        else:
             # Never before what was already on the way.
             soonest = asyncio.get_running_loop().time() + network.delay(self._here, self._there)
             network.later(max(soonest, self._free_at), self.other.break_here)

@@ -33,7 +33,10 @@ SPLITS_FAILED: Final = (810011,)
 TRIGGERS_FAILED: Final = ()
 """The same for `--scenario triggers`."""
 
-ENCRYPTION_FAILED: Final = ()
+VECTORS_FAILED: Final = (820043,)
+"""The same for `--scenario vectors`."""
+
+ENCRYPTION_FAILED: Final = (820077,)
 """The same for `--scenario encryption`."""
 
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))

@@ -190,15 +190,17 @@ class Scenario(ABC):
 
         Splits while a node was down leave its zone uneven. The moves that follow get `MOVED_SECONDS`, like all others.
         """
-        cluster, moves = self.cluster, set()
+        cluster, moves, only_moves_left = self.cluster, set(), False
 
         def has_converged() -> bool:
+            nonlocal only_moves_left
             moves.update(each.id for each in topology_of(cluster).partitions.values() if each.leaving and each.parent)
+            only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 
         if await cluster.until(has_converged, seconds):
             return
-        if not moves or not await cluster.until(has_converged, MOVED_SECONDS - seconds):
+        if not only_moves_left or not await cluster.until(has_converged, MOVED_SECONDS - seconds):
             raise Failed(
                 f"{seconds:g} s after healing not every partition serves with equal replicas:\n{describe(cluster)}"
             )

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.harness.seeds import for_seed, fresh_seeds
+from tests.simulation.harness.seeds import VECTORS_FAILED, for_seed, fresh_seeds
 from tests.simulation.harness.shape import Shape
 from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios.vectors import VectorsPlan, draw_vectors, run_vectors
@@ -36,7 +36,9 @@ MUTANTS = {
 }
 
 
-@pytest.mark.parametrize("seed", [*fresh_seeds(1), *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 13))])
+@pytest.mark.parametrize(
+    "seed", [*fresh_seeds(1), *(pytest.param(n, marks=pytest.mark.slow) for n in (*VECTORS_FAILED, *range(1, 13)))]
+)
 def test_searches_equal_a_brute_force_search(seed):
     outcome = run_vectors(seed, for_seed(draw_vectors(seed), seed))
     assert not outcome.violations, outcome.report()

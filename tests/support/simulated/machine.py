@@ -40,13 +40,12 @@ class SimulatedClock:
 class SimulatedExecutor:
     """Runs blocking work on the one thread there is, after a virtual while.
 
-    `fastest` and `slowest`: the bounds of what it takes, in seconds. `cut_short` is called when the process ends in the
-    middle of the work; whoever waits for that then waits until the process is killed.
+    `fastest` and `slowest`: the bounds of what it takes, in seconds. If the work is cut short, its caller waits
+    until the process is killed.
     """
 
-    def __init__(self, random: Random, *, slowest: float = 0.002, cut_short: Callable[[], None] | None = None) -> None:
+    def __init__(self, random: Random, *, slowest: float = 0.002) -> None:
         self._random = random
-        self._cut_short = cut_short
         self.fastest, self.slowest = 0.0001, slowest
         self._moves = asyncio.Event()
         self._moves.set()
@@ -58,8 +57,6 @@ class SimulatedExecutor:
         try:
             return function()
         except CutShort:
-            assert self._cut_short is not None
-            self._cut_short()
             await asyncio.Event().wait()
             raise
 
