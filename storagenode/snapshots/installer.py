@@ -250,42 +250,33 @@ class Installer:
     # --- installing ---
 
     async def _put_in_place(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
-        """Retry until it is installed or useless. Pauses release `bulk`, since other partitions' copies free space."""
-        while True:
-            async with self._copier.bulk:
-                if snapshot not in self._folder.all(snapshot.partition, snapshot.replica):
-                    return
-                try:
-                    restoration = await self._restored(hosted, snapshot)
-                except (OSError, StoreError) as error:
-                    if not self._copier.space.short:
-                        _log.error("the state of partition %d could not be put in place: %s", snapshot.partition, error)
-                else:
-                    if restoration is None:
-                        await self._executor.run(partial(self._folder.remove, snapshot))
-                    else:
-                        await self._replace_state(hosted, snapshot, restoration)
-                    return
-            await self._pause_after_failure()
-
-    async def _replace_state(self, hosted: HostedReplica, snapshot: Snapshot, restoration: Restoration) -> None:
-        manifest = snapshot.manifest
-        membership = Membership.decode(manifest.membership)
-        hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
-        hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
-        try:
-            await self._flusher.flushed()
-        except BaseException:
-            restoration.discard()
-            raise
-        if hosted.dropped:
-            await self._executor.run(restoration.discard)
-            return
-        restoration.place(hosted.store)
-        hosted.state_replaced()
-        hosted.perform(hosted.replica.snapshots.installed())
-        self.installed += 1
-        await self._executor.run(partial(self._folder.remove_older, snapshot))
+        async with self._copier.bulk:
+            try:
+                restoration = await self._restored(hosted, snapshot)
+            except (OSError, StoreError) as error:
+                # To wait here for space would block the other partitions' snapshots, which free some.
+                await self._executor.run(partial(self._folder.remove, snapshot))
+                raise OSError(f"its store could not be built: {error}") from error
+            if restoration is None:
+                await self._executor.run(partial(self._folder.remove, snapshot))
+                return
+            manifest = snapshot.manifest
+            membership = Membership.decode(manifest.membership)
+            hosted.applying.clear()  # queued entries may be newer than the snapshot; the log supplies them again
+            hosted.perform(hosted.replica.snapshots.install(snapshot.position, manifest.epoch, membership))
+            try:
+                await self._flusher.flushed()
+            except BaseException:
+                restoration.discard()
+                raise
+            if hosted.dropped:
+                await self._executor.run(restoration.discard)
+                return
+            restoration.place(hosted.store)
+            hosted.state_replaced()
+            hosted.perform(hosted.replica.snapshots.installed())
+            self.installed += 1
+            await self._executor.run(partial(self._folder.remove_older, snapshot))
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
     async def _restored(self, hosted: HostedReplica, snapshot: Snapshot) -> Restoration | None:

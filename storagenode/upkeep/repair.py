@@ -18,7 +18,7 @@ from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.errors import is_out_of_space
-from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
+from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Restoration, StoreError
 
 HAND_OVER_SECONDS: Final = 2.0
@@ -160,7 +160,7 @@ class Repairs:
     async def _made_of_own(self, hosted: HostedReplica) -> tuple[Restoration, int] | None:
         """A rebuilt state and its applied position."""
         first = hosted.replica.first_position
-        snapshot = self._folder.newest(hosted.partition_id, hosted.replica.replica)
+        snapshot = self._newest_installed(hosted)
         try:
             if snapshot is not None and snapshot.position >= first - 1:
                 restoration, store = await self._copier.restore(hosted, snapshot)
@@ -181,6 +181,14 @@ class Repairs:
                 raise
             _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
             return None
+
+    def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
+        """A download that the log does not record yet would put the store ahead of the log."""
+        partition, replica = hosted.partition_id, hosted.replica.replica
+        for snapshot in reversed(self._folder.all(partition, replica)):
+            if snapshot.manifest.replica == replica or snapshot.position <= self._log.snapshot_position(partition):
+                return snapshot
+        return None
 
     def _empty_store(self, hosted: HostedReplica) -> Restoration:
         restoration = self._stores.restore(hosted.partition_id, hosted.replica.replica)

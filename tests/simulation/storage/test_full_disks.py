@@ -18,6 +18,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 RESERVE = 128 << 10
@@ -374,21 +375,41 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
     assert not files(lost, "snapshots") + files(spare, "snapshots")
 
 
-@simulated(tables=(TABLE, "other"))
-async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
+async def far_behind(made):
+    """A follower that is down, and will need a snapshot."""
     victim = made.node(follower(made))
     await victim.crash()
     await made.write(400)
     await made.rest()
     await made.rest()
-    with patch.object(
-        SnapshotCopier, "restore", side_effect=OSError(errno.ENOSPC, "No space left on device")
-    ) as restore:
+    return victim
+
+
+@simulated(tables=(TABLE, "other"))
+async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
+    victim = await far_behind(made)
+    with patch.object(SnapshotCopier, "restore", side_effect=OSError(errno.ENOSPC, "No space left")) as restore:
         victim.start()
         assert await made.cluster.until(lambda: restore.called, 20)
-        before = set(files(victim, "snapshots"))
+        copier = victim.node.snapshots.copier
+        before = copier.taken
         await load(made, "other", 50)
-        assert await made.cluster.until(lambda: set(files(victim, "snapshots")) - before, 20)
+        assert await made.cluster.until(lambda: copier.taken > before, 20)
+
+
+@simulated()
+async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
+    victim, install, repairs = await far_behind(made), Installer._put_in_place, []
+
+    async def after_a_repair(self, hosted, snapshot):
+        if not repairs:
+            repairs.append(hosted.events.damaged(hosted, "a bit flipped", hidden=True))
+            await asyncio.sleep(1)
+        await install(self, hosted, snapshot)
+
+    with patch.object(Installer, "_put_in_place", after_a_repair):
+        victim.start()
+        assert await made.cluster.until(lambda: repairs, 20)
 
 
 @simulated(log_bytes_max=512 << 10)

@@ -115,7 +115,7 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
 
     restoration = SimpleNamespace(open_empty=open_empty, discard=lambda: done.append("discarded"))
     fakes: Any = SimpleNamespace(
-        newest=lambda *_: None,
+        all=lambda *_: [],
         remove_all=lambda *_: None,
         restore=lambda *_: restoration,
         bulk=asyncio.Lock(),
