@@ -10,9 +10,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from tests.chaos.harness.real_cluster import RealCluster, free_port
-from tests.chaos.harness.relay import Relay
 from tests.chaos.harness.zones import HUB_ADDRESS, Zones, require_zones
 from tests.support.launching import Up
+from tests.support.relay import Relay
 from trizone.cluster.ids import zones_of
 from trizone.local.data_directory import DataDirectory
 

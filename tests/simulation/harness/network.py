@@ -213,7 +213,8 @@ class SimulatedStream:
         """Real keepalive also ends a connection during a cut. Here, nothing may rely on that."""
         if self._broken and self.other._broken:
             return
-        if self._network.is_cut(self._here, self._there) or self.other._powerless:
+        is_cut = self._network.is_cut
+        if is_cut(self._here, self._there) or is_cut(self._there, self._here) or self.other._powerless:
             self._probe_later()
         else:
             self.break_here()

@@ -45,8 +45,11 @@ URGENT = ("Peer/Control",)
 LOOPBACK = ("127.", "localhost:")
 RELOAD_SECONDS = 1.0  # how often certificate files are checked
 RETIRE_SECONDS = 5.0  # grace period for calls that use an older certificate
-KEEPALIVE_MS = 3_000  # pause before a silent peer is probed, and how long its kernel may take to acknowledge that
-PING_TIMEOUT_MS = 10_000  # how long its process may take; the probe may wait behind large messages
+KEEPALIVE_MS = 3_000
+"""The pause before a silent peer is probed, and how long its kernel may take to acknowledge that.
+
+Its process has a minute. A lower `grpc.http2.ping_timeout_ms` closes slow links, where pings wait behind messages.
+"""
 
 _UNREACHABLE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 _COMMON_OPTIONS: list[tuple[str, int]] = [
@@ -54,7 +57,6 @@ _COMMON_OPTIONS: list[tuple[str, int]] = [
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.keepalive_time_ms", KEEPALIVE_MS),
     ("grpc.keepalive_timeout_ms", KEEPALIVE_MS),
-    ("grpc.http2.ping_timeout_ms", PING_TIMEOUT_MS),  # by default, a frozen peer goes unnoticed for a minute
     ("grpc.keepalive_permit_without_calls", 1),
     ("grpc.http2.max_pings_without_data", 0),
 ]

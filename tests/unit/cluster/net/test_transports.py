@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.chaos.harness.relay import Relay
+from tests.support.relay import Relay
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.memory_transport import MESSAGES_WAITING_MAX, MemoryNetwork, MemoryServer, MemoryTransport
 from trizone.cluster.net.transport import Handlers, Stream, Transport, TransportError
@@ -206,7 +206,7 @@ async def test_a_crash_cuts_handlers_and_streams() -> None:
 
 @pytest.mark.slow
 async def test_ends_that_only_listen_notice_a_silent_link() -> None:
-    """A router's catalog watch relies on this."""
+    """A router's catalog watch relies on this. The relay acknowledges packets, so gRPC takes a minute."""
     ended = asyncio.Event()
 
     async def echo(stream: Stream) -> None:
@@ -223,7 +223,7 @@ async def test_ends_that_only_listen_notice_a_silent_link() -> None:
         await stream.send(b"hello")
         assert await stream.receive() == b"hello"
         relay.delay = 1_000
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(90):
             assert await stream.receive() is None
             await ended.wait()
     finally:
