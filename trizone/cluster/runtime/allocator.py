@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from trizone.cluster.runtime.cpu import cpu_seconds_of
 from trizone.cluster.system.kernel import malloc_trim, mallopt
 
 MMAP_BYTES = 2 << 20
@@ -41,9 +41,7 @@ def release_freed_memory() -> None:
     A large, fragmented heap can block the loop for 100 ms, so the interval grows with that cost.
     """
     if malloc_trim is not None:
-        began = time.thread_time()
-        malloc_trim(0)
-        interval = max(RELEASE_INTERVAL_S, (time.thread_time() - began) / RELEASE_SHARE_MAX)
+        interval = max(RELEASE_INTERVAL_S, cpu_seconds_of(lambda: malloc_trim(0)) / RELEASE_SHARE_MAX)
         asyncio.get_running_loop().call_later(interval, release_freed_memory)
 
 

@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import NamedTuple
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.system.kernel import idle_seconds, runnable_seconds
 
 WINDOW_S = 2.0
+
+
+def cpu_seconds_of(function: Callable[[], object]) -> float:
+    """Call the function, and return the CPU time that this thread spent in it."""
+    began = time.thread_time()
+    function()
+    return time.thread_time() - began
 
 
 class CpuUse(NamedTuple):
