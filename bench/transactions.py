@@ -27,9 +27,9 @@ def _pair(dice: random.Random, *, together: bool) -> tuple[int, int]:
             return first, second
 
 
-def _write(made: Requests, dice: random.Random, pair: tuple[int, int]) -> bytes:
+def _write(made: Requests, dice: random.Random, pair: tuple[int, int], *, token: bool = True) -> bytes:
     puts = [{"Put": {"TableName": made.table, "Item": item_of(number, dice.randbytes)}} for number in pair]
-    return made.raw("TransactWriteItems", {"ClientRequestToken": TOKEN, "TransactItems": puts})
+    return made.raw("TransactWriteItems", ({"ClientRequestToken": TOKEN} if token else {}) | {"TransactItems": puts})
 
 
 def _read(made: Requests, pair: tuple[int, int]) -> bytes:
@@ -52,6 +52,8 @@ def _hot(items: int) -> Callable[[Requests, random.Random], bytes]:
 TRANSACTIONS: dict[str, Callable[[Requests, random.Random], bytes]] = {
     "write 2 in 1": lambda made, dice: _write(made, dice, _pair(dice, together=True)),
     "write 2 in 2": lambda made, dice: _write(made, dice, _pair(dice, together=False)),
+    "no token in 1": lambda made, dice: _write(made, dice, _pair(dice, together=True), token=False),
+    "no token in 2": lambda made, dice: _write(made, dice, _pair(dice, together=False), token=False),
     "read 2 in 1": lambda made, dice: _read(made, _pair(dice, together=True)),
     "read 2 in 2": lambda made, dice: _read(made, _pair(dice, together=False)),
     "write hot 1": _hot(1),
