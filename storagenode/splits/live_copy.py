@@ -96,6 +96,8 @@ class LiveCopy:
             self._machine.observers.remove(self._mirror)
 
     def _mirror(self, batch: WriteBatch) -> None:
+        if batch.encrypts and not all(each.store.encrypted for each in self.staged):
+            self._failure = SourceReplaced("the replica was empty, and its first schema has encryption")
         if self._failure is None:
             try:
                 self.rows.mirror(batch)

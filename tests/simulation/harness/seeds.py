@@ -36,7 +36,7 @@ TRIGGERS_FAILED: Final = ()
 VECTORS_FAILED: Final = (820043,)
 """The same for `--scenario vectors`."""
 
-ENCRYPTION_FAILED: Final = (820077,)
+ENCRYPTION_FAILED: Final = (820077, 840079)
 """The same for `--scenario encryption`."""
 
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
