@@ -11,6 +11,7 @@ import errno
 import logging
 from functools import partial
 from typing import Final
+from weakref import WeakKeyDictionary
 
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
@@ -34,6 +35,8 @@ SILENT_TRIES_MAX: Final = 40
 """Consecutive empty or unanswered calls after which a specific repair source is abandoned."""
 RETRY_SECONDS: Final = 5.0
 """Retry interval after a local failure, such as a full disk."""
+RETRY_SECONDS_MAX: Final = 60.0
+"""Each attempt may cost a download, so the interval doubles up to this. A full disk refuses before the download."""
 
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
@@ -71,6 +74,7 @@ class Installer:
         self._busy: set[int] = set()
         self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader
         self._refused: set[int] = set()  # partitions whose source has no intact snapshot
+        self._pauses: WeakKeyDictionary[HostedReplica, float] = WeakKeyDictionary()  # after its next failure
         self.installed = 0
         self.fetched_bytes = 0
 
@@ -112,6 +116,10 @@ class Installer:
         try:
             async with self._slots:
                 await self._bring_back(hosted)
+        except OSError as error:
+            if not self._copier.space.short:
+                _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
+            await self._pause_after_failure(hosted)
         finally:
             self._busy.discard(hosted.partition_id)
 
@@ -121,20 +129,19 @@ class Installer:
             snapshot = await self._fetch(hosted)
             if snapshot is not None:
                 await self._put_in_place(hosted, snapshot)
-        except OSError as error:
-            if not self._copier.space.short:
-                _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
-            await self._pause_after_failure()
+                self._pauses.pop(hosted, None)
         finally:
             hosted.fetching = False
 
-    async def _pause_after_failure(self) -> None:
-        """Wait for `RETRY_SECONDS`, or until a full disk has space again."""
+    async def _pause_after_failure(self, hosted: HostedReplica) -> None:
+        """Wait for the retry interval, or until a full disk has space again."""
         space, was_short = self._copier.space, False
-        for _ in range(round(RETRY_SECONDS / AGAIN_SECONDS)):
+        pause = RETRY_SECONDS if space.short else self._pauses.get(hosted, RETRY_SECONDS)
+        self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
+        for _ in range(round(pause / AGAIN_SECONDS)):
             was_short |= space.short
             await asyncio.sleep(AGAIN_SECONDS)
-            if was_short and not space.short:
+            if hosted.dropped or (was_short and not space.short):
                 return
 
     # --- fetching ---

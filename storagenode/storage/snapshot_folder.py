@@ -63,6 +63,15 @@ class Snapshot:
         """A snapshot replaces those of a lower rank."""
         return self.position, self.manifest.encrypted
 
+    @property
+    def own(self) -> bool:
+        """Whether the replica took it, rather than downloaded it."""
+        return self.manifest.replica == self.replica
+
+    def is_installed(self, recorded_position: int) -> bool:
+        """False for a download that the log does not record yet. It would put the store ahead of the log."""
+        return self.own or self.position <= recorded_position
+
 
 def _name(partition: int, replica: int, position: int, encrypted: bool) -> str:
     return f"{partition:016x}-{replica:016x}-{position:016x}{'-e' if encrypted else ''}"

@@ -93,10 +93,9 @@ def _require_log_reaches(found: RecoveredReplica, applied: int) -> None:
 def _usable(folder: SnapshotFolder, found: RecoveredReplica) -> Snapshot | None:
     """The newest snapshot that the log records or has the entries of. Deletes downloads that were never installed."""
     for snapshot in reversed(folder.all(found.partition, found.replica)):
-        if snapshot.manifest.replica == found.replica:
+        if snapshot.own:
             _require_log_reaches(found, snapshot.position)
-            return snapshot
-        if snapshot.position <= found.snapshot_position:
+        if snapshot.is_installed(found.snapshot_position):
             return snapshot
         folder.remove(snapshot)
     return None

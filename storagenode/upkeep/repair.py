@@ -183,10 +183,8 @@ class Repairs:
             return None
 
     def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
-        """A download that the log does not record yet would put the store ahead of the log."""
-        partition, replica = hosted.partition_id, hosted.replica.replica
-        for snapshot in reversed(self._folder.all(partition, replica)):
-            if snapshot.manifest.replica == replica or snapshot.position <= self._log.snapshot_position(partition):
+        for snapshot in reversed(self._folder.all(hosted.partition_id, hosted.replica.replica)):
+            if snapshot.is_installed(self._log.snapshot_position(hosted.partition_id)):
                 return snapshot
         return None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from itertools import pairwise
 from random import Random
 from types import SimpleNamespace
 
@@ -146,12 +147,32 @@ def test_a_failed_installation_is_retried_although_the_partition_is_idle(monkeyp
 
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
-        await made.settle(3 * RETRY_SECONDS)
+        await made.settle(4 * RETRY_SECONDS)  # the second pause is twice the first
         assert (failures, installed(made, away)) == ([], 1)
         await made.check_items()
 
     monkeypatch.setattr(owner, step, failing_twice)
     run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
+
+
+def test_a_lasting_failure_downloads_less_and_less_often(monkeypatch):
+    real, times = SnapshotCopier.restore, []
+
+    async def failing(*arguments):
+        times.append(asyncio.get_running_loop().time())
+        if len(times) <= 5:
+            raise OSError(errno.EIO, "I/O error")
+        return await real(*arguments)
+
+    async def story(made: SnapshotCluster) -> None:
+        away = await restart_without_state(made)
+        assert await made.cluster.until(lambda: len(times) > 5, 200, step=1)
+        await made.settle()
+        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx([5, 10, 20, 40, 60], abs=2)
+        assert installed(made, away) == 1
+
+    monkeypatch.setattr(SnapshotCopier, "restore", failing)
+    run(5, story, expected_errors=("has lost its state", "could not be kept"))
 
 
 def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> None:
