@@ -47,6 +47,7 @@ def test_no_row_goes_before_the_marks_of_its_transaction(seed):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(600)
 def test_a_sweep_that_ignores_marks_is_found(monkeypatch):
     monkeypatch.setattr(LedgerSweep, "_is_finished_here", lambda *_: True)
     assert any("instead of" in violation for seed in range(1, 40) for violation in _violations(seed))
