@@ -45,5 +45,12 @@ def test_other_code_or_arguments_start_again(checkout, change, more):
     assert run(checkout, arguments=("full", *more)) == (0, STAGES, "")
 
 
+def test_stages_that_ran_on_edited_code_do_not_count(checkout):
+    (checkout / ".venv/bin/python").write_text(STAGE.replace("echo", "touch edit; echo"))
+    run(checkout, 0, 0, 2)
+    (checkout / "edit").unlink()
+    assert run(checkout, 1) == (1, STAGES, "== FAILED: unit and property\n")
+
+
 def test_a_standard_run_ends_at_the_first_failure(checkout):
     assert run(checkout, 0, 1, arguments=("standard",)) == (1, 2, "")
