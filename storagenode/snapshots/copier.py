@@ -173,12 +173,12 @@ class SnapshotCopier:
         restoration = await self._executor.run(
             partial(self._stores.restore, hosted.partition_id, hosted.replica.replica)
         )
-        reader = await self._executor.run(partial(self._folder.read, snapshot))
         try:
-            for number in range(snapshot.manifest.chunks):
-                chunk = await self._executor.run(partial(reader.chunk, number))
-                await self._executor.run(partial(restoration.write, chunk))
-                await self.pace.take(len(chunk))
+            with contextlib.closing(await self._executor.run(partial(self._folder.read, snapshot))) as reader:
+                for number in range(snapshot.manifest.chunks):
+                    chunk = await self._executor.run(partial(reader.chunk, number))
+                    await self._executor.run(partial(restoration.write, chunk))
+                    await self.pace.take(len(chunk))
             store = await self._executor.run(restoration.open)
             store.keys = hosted.store.keys
             if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
@@ -190,15 +190,29 @@ class SnapshotCopier:
         except BaseException:  # including cancellation: a store left open cannot be recreated
             restoration.discard()
             raise
-        finally:
-            reader.close()
+
+    def place(self, hosted: HostedReplica, restoration: Restoration) -> None:
+        """Install a store for a replica that has given up its state. Raises StoreBroken, which must stop the node.
+
+        Nothing would try again, whereas the next start recovers as after a crash.
+        """
+        try:
+            self.space.write_metadata(partial(restoration.place, hosted.store))
+        except OSError as error:
+            with contextlib.suppress(OSError):
+                restoration.discard()
+            raise StoreBroken(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 
     async def _compact(self, hosted: HostedReplica, snapshot: Snapshot) -> None:
         """Put the compact copy in the place of the store's file, once it has caught up."""
         restoration, store = await self.restore(hosted, snapshot)
         if await self._catch_up(hosted, store):
             before = hosted.store.space().file
-            restoration.place(hosted.store)
+            try:
+                restoration.place(hosted.store)
+            except OSError:
+                restoration.discard()
+                raise
             self.compacted += 1
             after = hosted.store.space().file
             _log.info("partition %d: a file of %d bytes became one of %d", hosted.partition_id, before, after)

@@ -21,6 +21,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
@@ -119,7 +120,7 @@ class Installer:
         except OSError as error:
             if not self._copier.space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
-            await self._pause_after_failure(hosted)
+            await self._pause_after_failure(hosted, error)
         finally:
             self._busy.discard(hosted.partition_id)
 
@@ -133,10 +134,10 @@ class Installer:
         finally:
             hosted.fetching = False
 
-    async def _pause_after_failure(self, hosted: HostedReplica) -> None:
+    async def _pause_after_failure(self, hosted: HostedReplica, error: OSError) -> None:
         """Wait for the retry interval, or until a full disk has space again."""
         space, was_short = self._copier.space, False
-        pause = RETRY_SECONDS if space.short else self._pauses.get(hosted, RETRY_SECONDS)
+        pause = RETRY_SECONDS if space.short or is_out_of_space(error) else self._pauses.get(hosted, RETRY_SECONDS)
         self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
         for _ in range(round(pause / AGAIN_SECONDS)):
             was_short |= space.short
@@ -279,7 +280,7 @@ class Installer:
             if hosted.dropped:
                 await self._executor.run(restoration.discard)
                 return
-            restoration.place(hosted.store)
+            self._copier.place(hosted, restoration)
             hosted.state_replaced()
             hosted.perform(hosted.replica.snapshots.installed())
             self.installed += 1

@@ -144,6 +144,8 @@ class Repairs:
         if hosted.damage.disowned or hosted.replica.lacks_state:
             return False
         async with self._copier.bulk:
+            if hosted.dropped:  # the log has forgotten it too
+                return True
             made = await self._made_of_own(hosted)
             if made is None:
                 return False
@@ -153,7 +155,7 @@ class Repairs:
                 await self._executor.run(restoration.discard)
                 return hosted.dropped
             hosted.lose_state()
-            restoration.place(hosted.store)
+            self._copier.place(hosted, restoration)
             hosted.state_restored()
         return True
 

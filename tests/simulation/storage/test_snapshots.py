@@ -18,6 +18,7 @@ from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 KEPT_SECONDS = 4.0
@@ -155,24 +156,65 @@ def test_a_failed_installation_is_retried_although_the_partition_is_idle(monkeyp
     run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
 
 
-def test_a_lasting_failure_downloads_less_and_less_often(monkeypatch):
-    real, times = SnapshotCopier.restore, []
+@pytest.mark.parametrize(
+    ("owner", "step", "code", "pauses"),
+    [(SnapshotCopier, "restore", errno.EIO, [5, 10, 20, 40, 60]), (Installer, "_begin", errno.ENOSPC, [5] * 5)],
+)
+def test_a_lasting_failure_backs_off_if_it_costs_a_download(monkeypatch, owner, step, code, pauses):
+    real, times = getattr(owner, step), []
 
     async def failing(*arguments):
         times.append(asyncio.get_running_loop().time())
         if len(times) <= 5:
-            raise OSError(errno.EIO, "I/O error")
+            raise OSError(code, "failed")
         return await real(*arguments)
 
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
         assert await made.cluster.until(lambda: len(times) > 5, 200, step=1)
         await made.settle()
-        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx([5, 10, 20, 40, 60], abs=2)
+        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx(pauses, abs=2)
         assert installed(made, away) == 1
 
-    monkeypatch.setattr(SnapshotCopier, "restore", failing)
+    monkeypatch.setattr(owner, step, failing)
     run(5, story, expected_errors=("has lost its state", "could not be kept"))
+
+
+async def damage_a_follower(made: SnapshotCluster) -> str:
+    await made.start()
+    await made.write(MANY)
+    await made.rest()
+    hosted = replica(made, name := follower(made))
+    hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+    return name
+
+
+@pytest.mark.parametrize("cause", [restart_without_state, damage_a_follower])
+@pytest.mark.parametrize(("codes", "stops"), [([errno.ENOSPC], False), ([errno.ENOSPC] * 2, True), ([errno.EIO], True)])
+def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypatch, cause, codes, stops):
+    real, left = LmdbRestoration.swap, list(codes)
+
+    def failing(*arguments):
+        if left:
+            raise OSError(left.pop(), "failed")
+        real(*arguments)
+
+    async def story(made: SnapshotCluster) -> None:
+        member = made.node(await cause(made))
+        assert await made.cluster.until(lambda: not left, 5)
+        if stops:
+            assert await made.cluster.until(lambda: made.cluster.failures, 5)
+            await member.crash()
+            assert all("could not be replaced" in failure for failure in made.cluster.failures)
+            made.cluster.failures.clear()
+            member.start()
+        await made.write(20)
+        await made.settle()
+        made.check()
+        await made.check_items()
+
+    monkeypatch.setattr(LmdbRestoration, "swap", failing)
+    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
 def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> None:

@@ -99,6 +99,20 @@ async def test_a_replica_may_be_dropped_in_every_step_of_its_repair(at: int) -> 
     assert node.asked == [902, 903][:at]
 
 
+async def test_a_replica_may_be_dropped_while_its_repair_waits_for_its_turn() -> None:
+    node = Node(at=9)
+    node.hosted.replica.lacks_state, node.hosted.replica.first_position = False, 1
+    node.all = lambda *_: [SimpleNamespace(is_installed=bool)]
+    repairs_of(node, node).damaged(node.hosted, "rows are lost", hidden=True)
+    turn = asyncio.sleep(0)
+    async with node.bulk:
+        repair = asyncio.create_task(node.finish())
+        await turn
+        node.hosted.dropped = True
+    await repair
+    assert node.asked == []
+
+
 async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -> None:
     """The log was trimmed while the state was made, and the node would have ended."""
     node = Node(at=9)
