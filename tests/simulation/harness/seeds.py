@@ -39,6 +39,9 @@ VECTORS_FAILED: Final = (820043,)
 ENCRYPTION_FAILED: Final = (820077, 840079)
 """The same for `--scenario encryption`."""
 
+OVERLOAD_FAILED: Final = (860156,)
+"""The same for `--scenario overload`."""
+
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
 """These failed before there was encryption, and keep their runs."""
 

@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.harness.seeds import OVERLOAD_FAILED
 from tests.simulation.scenarios.overload import KINDS, run_overload
 from tests.support.simulated.process import Process
 from tests.support.simulated.virtual_loop import run_virtual
@@ -18,6 +19,7 @@ from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.backlog import Backlog
 
 SCANS, LARGE_PUTS = 0, 1
+SLOW_SEEDS = (*range(2, 4 * len(KINDS)), *OVERLOAD_FAILED)
 
 
 @contextmanager
@@ -42,7 +44,7 @@ def read_for_nobody():
 
 
 @pytest.mark.parametrize(
-    "seed", [SCANS, LARGE_PUTS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 4 * len(KINDS)))]
+    "seed", [SCANS, LARGE_PUTS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)]
 )
 def test_successful_work_levels_off(seed):
     outcome = run_overload(seed)

@@ -83,7 +83,9 @@ class OverloadPlan(StormPlan):
 
 def draw_overload(seed):
     random, kind = Random(f"{seed}/overload"), list(KINDS)[seed % len(KINDS)]
-    seconds, partitions = (8.0, 1) if kind == "scans" else (2.0, random.choice((1, 3)))
+    # Slow disks answer up to 22 large puts at once, about every second. A rate needs several such bursts.
+    seconds = 8.0 if kind in ("scans", "large puts") else 2.0
+    partitions = 1 if kind == "scans" else random.choice((1, 3))
     many = random.randint(200, 320)
     return OverloadPlan(seconds, kind=kind, many=many, partitions=partitions, work_cost=KINDS[kind][2])
 
