@@ -109,20 +109,40 @@ class Installer:
         """If the replica's log is complete and the partition is idle, no append starts another attempt."""
         await self._work(hosted)
         if self._source_of(hosted) is not None:
-            await asyncio.sleep(RETRY_SECONDS if hosted.partition_id in self._refused else AGAIN_SECONDS)
+            await asyncio.sleep(AGAIN_SECONDS)
             if self._source_of(hosted) is not None:
                 hosted.events.install(hosted)
 
     async def _work(self, hosted: HostedReplica) -> None:
         try:
             async with self._slots:
-                await self._bring_back(hosted)
-        except OSError as error:
-            if not self._copier.space.short:
-                _log.error("the snapshot of partition %d could not be kept: %s", hosted.partition_id, error)
-            await self._pause_after_failure(hosted, error)
+                backs_off = await self._attempt(hosted)
+            if backs_off:
+                pause = self._pauses.get(hosted, RETRY_SECONDS)
+                self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
+                await self._pause(hosted, pause)
         finally:
             self._busy.discard(hosted.partition_id)
+
+    async def _attempt(self, hosted: HostedReplica) -> bool:
+        """Try once. Returns whether this partition must back off."""
+        partition, space = hosted.partition_id, self._copier.space
+        try:
+            await self._bring_back(hosted)
+        except (SnapshotCorrupt, RowsDamaged) as error:
+            _log.error("the snapshot of partition %d is of no use: %s", partition, error)
+            if partition not in self._sources:
+                return True
+            if isinstance(error, RowsDamaged):  # the repair goes on to its next source
+                self._refused.add(partition)
+        except OSError as error:
+            if not space.short:
+                _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
+                if not is_out_of_space(error):
+                    return True
+            # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
+            await self._pause(hosted, RETRY_SECONDS)
+        return False
 
     async def _bring_back(self, hosted: HostedReplica) -> None:
         hosted.fetching = True
@@ -134,12 +154,10 @@ class Installer:
         finally:
             hosted.fetching = False
 
-    async def _pause_after_failure(self, hosted: HostedReplica, error: OSError) -> None:
-        """Wait for the retry interval, or until a full disk has space again."""
+    async def _pause(self, hosted: HostedReplica, seconds: float) -> None:
+        """Wait that long, or until a full disk has space again."""
         space, was_short = self._copier.space, False
-        pause = RETRY_SECONDS if space.short or is_out_of_space(error) else self._pauses.get(hosted, RETRY_SECONDS)
-        self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
-        for _ in range(round(pause / AGAIN_SECONDS)):
+        for _ in range(round(seconds / AGAIN_SECONDS)):
             was_short |= space.short
             await asyncio.sleep(AGAIN_SECONDS)
             if hosted.dropped or (was_short and not space.short):
@@ -261,6 +279,9 @@ class Installer:
         async with self._copier.bulk:
             try:
                 restoration = await self._restored(hosted, snapshot)
+            except (SnapshotCorrupt, RowsDamaged):
+                await self._executor.run(partial(self._folder.remove, snapshot))
+                raise
             except (OSError, StoreError) as error:
                 # To wait here for space would block the other partitions' snapshots, which free some.
                 await self._executor.run(partial(self._folder.remove, snapshot))
@@ -288,19 +309,13 @@ class Installer:
         _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, snapshot.position)
 
     async def _restored(self, hosted: HostedReplica, snapshot: Snapshot) -> Restoration | None:
-        """Build and verify a store from the snapshot. Returns None if it is unusable. Raises OSError and StoreError.
+        """Build and verify a store from the snapshot. Returns None if the replica no longer wants it.
 
         The replica does not see the store yet, so damaged data never becomes its state.
         """
         if not _is_of_use(hosted, snapshot):
             return None
-        try:
-            restoration, _ = await self._copier.restore(hosted, snapshot)
-        except (SnapshotCorrupt, RowsDamaged) as error:
-            _log.error("the snapshot of partition %d is of no use: %s", hosted.partition_id, error)
-            if isinstance(error, RowsDamaged):
-                self._refused.add(hosted.partition_id)
-            return None
+        restoration, _ = await self._copier.restore(hosted, snapshot)
         if _is_of_use(hosted, snapshot):
             return restoration
         await self._executor.run(restoration.discard)

@@ -397,6 +397,17 @@ async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_
         assert await made.cluster.until(lambda: copier.taken > before, 20)
 
 
+@simulated(partitions=12, snapshot_log_bytes=4 << 10)
+async def test_a_node_without_space_asks_for_four_snapshots_in_five_seconds(made):
+    victim = await far_behind(made)
+    with patch.object(Installer, "_begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin:
+        victim.start()
+        assert await made.cluster.until(lambda: begin.called, 20)
+        await asyncio.sleep(19)
+    assert len({call.args[0] for call in begin.call_args_list}) == 12, "each partition gets its turn"
+    assert begin.call_count == 16
+
+
 @simulated()
 async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
     victim, install, repairs = await far_behind(made), Installer._put_in_place, []

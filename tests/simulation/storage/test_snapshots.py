@@ -15,13 +15,14 @@ from tests.simulation.harness.replicas import MANY, follower, installed, leader,
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
+from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 KEPT_SECONDS = 4.0
+BACKOFF = [5, 10, 20, 40, 60]
 
 
 def log_size(made: SnapshotCluster, name: str) -> int:
@@ -130,43 +131,22 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
 
 
 @pytest.mark.parametrize(
-    ("owner", "step", "error"),
+    ("owner", "step", "error", "pauses"),
     [
-        (Installer, "_begin", OSError(errno.ENOSPC, "no space")),
-        (Installer, "_take", OSError(errno.EIO, "I/O error")),
-        (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0)),
-        (SnapshotCopier, "restore", RowsDamaged("a row is damaged")),
+        (Installer, "_begin", OSError(errno.ENOSPC, "no space"), [5] * 5),
+        (Installer, "_take", OSError(errno.EIO, "I/O error"), BACKOFF),
+        (SnapshotCopier, "restore", OSError(errno.EIO, "I/O error"), BACKOFF),
+        (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0), BACKOFF),
+        (SnapshotCopier, "restore", RowsDamaged("a row is damaged"), BACKOFF),
     ],
 )
-def test_a_failed_installation_is_retried_although_the_partition_is_idle(monkeypatch, owner, step, error):
-    real, failures = getattr(owner, step), [error, error]
-
-    async def failing_twice(*arguments):
-        if failures:
-            raise failures.pop()
-        return await real(*arguments)
-
-    async def story(made: SnapshotCluster) -> None:
-        away = await restart_without_state(made)
-        await made.settle(4 * RETRY_SECONDS)  # the second pause is twice the first
-        assert (failures, installed(made, away)) == ([], 1)
-        await made.check_items()
-
-    monkeypatch.setattr(owner, step, failing_twice)
-    run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
-
-
-@pytest.mark.parametrize(
-    ("owner", "step", "code", "pauses"),
-    [(SnapshotCopier, "restore", errno.EIO, [5, 10, 20, 40, 60]), (Installer, "_begin", errno.ENOSPC, [5] * 5)],
-)
-def test_a_lasting_failure_backs_off_if_it_costs_a_download(monkeypatch, owner, step, code, pauses):
+def test_an_idle_partition_retries_and_backs_off_if_that_costs_a_download(monkeypatch, owner, step, error, pauses):
     real, times = getattr(owner, step), []
 
     async def failing(*arguments):
         times.append(asyncio.get_running_loop().time())
         if len(times) <= 5:
-            raise OSError(code, "failed")
+            raise error
         return await real(*arguments)
 
     async def story(made: SnapshotCluster) -> None:
@@ -175,9 +155,10 @@ def test_a_lasting_failure_backs_off_if_it_costs_a_download(monkeypatch, owner, 
         await made.settle()
         assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx(pauses, abs=2)
         assert installed(made, away) == 1
+        await made.check_items()
 
     monkeypatch.setattr(owner, step, failing)
-    run(5, story, expected_errors=("has lost its state", "could not be kept"))
+    run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
 
 
 async def damage_a_follower(made: SnapshotCluster) -> str:
