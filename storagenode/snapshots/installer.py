@@ -21,7 +21,6 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
-from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
@@ -73,6 +72,7 @@ class Installer:
         self._executor = parts.executor
         self._slots = asyncio.Semaphore(FETCHES_MAX)
         self._busy: set[int] = set()
+        self._queued: set[int] = set()  # partitions whose repair has the next turn
         self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader
         self._refused: set[int] = set()  # partitions whose source has no intact snapshot
         self._pauses: WeakKeyDictionary[HostedReplica, float] = WeakKeyDictionary()  # after its next failure
@@ -80,8 +80,8 @@ class Installer:
         self.fetched_bytes = 0
 
     def install(self, hosted: HostedReplica) -> None:
-        """Start fetching a snapshot for this replica, unless a fetch is running."""
-        if hosted.partition_id not in self._busy:
+        """Start fetching a snapshot for this replica, unless a fetch is running or a repair waits."""
+        if hosted.partition_id not in self._busy and hosted.partition_id not in self._queued:
             self._busy.add(hosted.partition_id)
             if not self._copier.space.short:
                 _log.warning("partition %d needs a snapshot from its leader", hosted.partition_id)
@@ -94,8 +94,10 @@ class Installer:
         `hosted.damage` shows whether the repair is complete.
         """
         partition = hosted.partition_id
+        self._queued.add(partition)
         while partition in self._busy:  # noqa: ASYNC110  too rare for an event
             await asyncio.sleep(AGAIN_SECONDS)
+        self._queued.discard(partition)
         self._busy.add(partition)
         self._sources[partition] = source
         self._refused.discard(partition)
@@ -138,8 +140,7 @@ class Installer:
         except OSError as error:
             if not space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
-                if not is_out_of_space(error):
-                    return True
+                return True
             # Other partitions lack space too. Keeping the slot limits the attempts of the whole node.
             await self._pause(hosted, RETRY_SECONDS)
         return False
@@ -155,12 +156,12 @@ class Installer:
             hosted.fetching = False
 
     async def _pause(self, hosted: HostedReplica, seconds: float) -> None:
-        """Wait that long, or until a full disk has space again."""
+        """Wait that long, or until a repair wants its turn or a full disk has space again."""
         space, was_short = self._copier.space, False
         for _ in range(round(seconds / AGAIN_SECONDS)):
             was_short |= space.short
             await asyncio.sleep(AGAIN_SECONDS)
-            if hosted.dropped or (was_short and not space.short):
+            if hosted.dropped or hosted.partition_id in self._queued or (was_short and not space.short):
                 return
 
     # --- fetching ---

@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
+from unittest import mock
+
+import pytest
 
 from tests.simulation.harness.noticed import logged_errors
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.storagenode.snapshots.keeper import COMPACT_SECONDS, RETRY_SECONDS
+from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
 
 def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monkeypatch):
@@ -77,3 +84,25 @@ def test_a_table_that_is_deleted_during_its_snapshot_logs_no_error():
     with logged_errors() as errors:
         run(1, story, snapshot_log_bytes=64 << 20, snapshot_bytes_per_second=16 << 10)
     assert errors == []
+
+
+@pytest.mark.parametrize("step", [(SnapshotFolder, "read"), (LmdbRestoration, "swap")], ids=["read", "rename"])
+def test_a_failed_compaction_leaves_no_file_behind(step):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await world.settle()
+        node, (hosted,) = world.node("node-a"), world.hosted("node-a")
+        with (
+            mock.patch("trizone.storagenode.snapshots.copier.is_wasteful", return_value=True),
+            mock.patch.object(*step, side_effect=OSError(errno.EIO, "I/O error")),
+        ):
+            assert not await node.process.start(node.node.snapshots.copier.take(hosted))
+        assert {name for _, _, names in os.walk(node.folder) for name in names if ".mdb" in name} == {
+            "data.mdb",
+            "lock.mdb",
+        }
+        await world.write(5)
+        await world.check_items()
+
+    run(1, story, snapshot_log_bytes=64 << 20, expected_errors=("could be taken",))

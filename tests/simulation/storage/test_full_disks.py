@@ -397,15 +397,19 @@ async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_
         assert await made.cluster.until(lambda: copier.taken > before, 20)
 
 
+@pytest.mark.parametrize(("free_bytes", "attempts"), [(RESERVE - 1, [4, 16]), (1 << 30, [12, 36])])
 @simulated(partitions=12, snapshot_log_bytes=4 << 10)
-async def test_a_node_without_space_asks_for_four_snapshots_in_five_seconds(made):
+async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(made, free_bytes, attempts):
     victim = await far_behind(made)
-    with patch.object(Installer, "_begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin:
+    with (
+        patch.object(victim.disk, "free", return_value=free_bytes),
+        patch.object(Installer, "_begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin,
+    ):
         victim.start()
         assert await made.cluster.until(lambda: begin.called, 20)
-        await asyncio.sleep(19)
+        assert [await asyncio.sleep(seconds) or begin.call_count for seconds in (4, 15)] == attempts
     assert len({call.args[0] for call in begin.call_args_list}) == 12, "each partition gets its turn"
-    assert begin.call_count == 16
+    await made.settle(30)
 
 
 @simulated()

@@ -22,7 +22,6 @@ from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 KEPT_SECONDS = 4.0
-BACKOFF = [5, 10, 20, 40, 60]
 
 
 def log_size(made: SnapshotCluster, name: str) -> int:
@@ -131,16 +130,16 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
 
 
 @pytest.mark.parametrize(
-    ("owner", "step", "error", "pauses"),
+    ("owner", "step", "error"),
     [
-        (Installer, "_begin", OSError(errno.ENOSPC, "no space"), [5] * 5),
-        (Installer, "_take", OSError(errno.EIO, "I/O error"), BACKOFF),
-        (SnapshotCopier, "restore", OSError(errno.EIO, "I/O error"), BACKOFF),
-        (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0), BACKOFF),
-        (SnapshotCopier, "restore", RowsDamaged("a row is damaged"), BACKOFF),
+        (Installer, "_begin", OSError(errno.ENOSPC, "no space")),
+        (Installer, "_take", OSError(errno.EDQUOT, "quota")),
+        (SnapshotCopier, "restore", OSError(errno.EIO, "I/O error")),
+        (SnapshotCopier, "restore", SnapshotCorrupt(SimpleNamespace(name="new"), 0)),
+        (SnapshotCopier, "restore", RowsDamaged("a row is damaged")),
     ],
 )
-def test_an_idle_partition_retries_and_backs_off_if_that_costs_a_download(monkeypatch, owner, step, error, pauses):
+def test_an_idle_partition_retries_a_failed_installation_less_and_less_often(monkeypatch, owner, step, error):
     real, times = getattr(owner, step), []
 
     async def failing(*arguments):
@@ -153,12 +152,33 @@ def test_an_idle_partition_retries_and_backs_off_if_that_costs_a_download(monkey
         away = await restart_without_state(made)
         assert await made.cluster.until(lambda: len(times) > 5, 200, step=1)
         await made.settle()
-        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx(pauses, abs=2)
+        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx([5, 10, 20, 40, 60], abs=2)
         assert installed(made, away) == 1
         await made.check_items()
 
     monkeypatch.setattr(owner, step, failing)
     run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
+
+
+def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged(monkeypatch):
+    real, failures = Installer._restored, []
+
+    async def story(made: SnapshotCluster) -> None:
+        async def damaged_at_the_leader(installer, hosted, snapshot):
+            if snapshot.manifest.replica == hosted.replica.leader:
+                failures.append(snapshot)
+                raise RowsDamaged("a row is damaged")
+            return await real(installer, hosted, snapshot)
+
+        monkeypatch.setattr(Installer, "_restored", damaged_at_the_leader)
+        away = await restart_without_state(made)
+        assert await made.cluster.until(lambda: len(failures) == 4, 60, step=1)
+        hosted = replica(made, away)
+        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        assert await made.cluster.until(lambda: installed(made, away), 10)
+        await made.check_items()
+
+    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
 async def damage_a_follower(made: SnapshotCluster) -> str:
