@@ -8,14 +8,13 @@ import pytest
 from tests.simulation.harness.seeds import STORM_FAILED, for_seed, fresh_seeds
 from tests.simulation.scenarios.storm import Plan, run_storm
 
-FRESH = 6
-RECENT = 4
-"""So many of the seeds that failed run every time, the ones before them with the slow tests."""
-EARLIER = [pytest.param(seed, marks=pytest.mark.slow) for seed in STORM_FAILED[:-RECENT]]
+FRESH = fresh_seeds(6)
+QUICK = (*STORM_FAILED[-2:], *FRESH[:3])
+SLOW = [pytest.param(seed, marks=pytest.mark.slow) for seed in (*STORM_FAILED, *FRESH) if seed not in QUICK]
 SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 
 
-@pytest.mark.parametrize("seed", [*EARLIER, *STORM_FAILED[-RECENT:], *fresh_seeds(FRESH)])
+@pytest.mark.parametrize("seed", [*QUICK, *SLOW])
 def test_nothing_promised_is_broken(seed: int) -> None:
     outcome = run_storm(seed, for_seed(Plan(), seed))
     assert not outcome.violations, outcome.report()

@@ -19,7 +19,7 @@ from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.backlog import Backlog
 
 SCANS, LARGE_PUTS = 0, 1
-SLOW_SEEDS = (*range(2, 4 * len(KINDS)), *OVERLOAD_FAILED)
+SLOW_SEEDS = (*range(LARGE_PUTS, 4 * len(KINDS)), *OVERLOAD_FAILED)
 
 
 @contextmanager
@@ -43,9 +43,7 @@ def read_for_nobody():
         yield
 
 
-@pytest.mark.parametrize(
-    "seed", [SCANS, LARGE_PUTS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)]
-)
+@pytest.mark.parametrize("seed", [SCANS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
 def test_successful_work_levels_off(seed):
     outcome = run_overload(seed)
     assert not outcome.violations, outcome.report()

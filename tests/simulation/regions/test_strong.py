@@ -9,7 +9,6 @@ from tests.simulation.mutants.strong import STRONG_MUTANTS, seeds_until_found
 from tests.simulation.scenarios.strong import StrongPlan, draw_strong, run_strong
 
 SEEDS = range(1, 31)
-QUICK = "use the commit position as base"
 
 
 @pytest.mark.parametrize("seed", fresh_seeds(2))
@@ -41,9 +40,8 @@ def test_every_mutant_still_fits_the_source(name):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name == QUICK else pytest.mark.slow) for name in STRONG_MUTANTS]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STRONG_MUTANTS)
 def test_every_broken_rule_is_found_by_a_seed_that_passes_without_it(name):
     found = seeds_until_found(name, SEEDS)
     assert found, f"{name}: not found"

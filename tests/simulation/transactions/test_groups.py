@@ -21,7 +21,7 @@ def _violations(seed, mutate=nullcontext):
     return run_scenario(partial(Bursts, seed), mutate).violations
 
 
-@pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 41))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 41))])
 def test_each_transaction_is_whole_and_runs_once(seed):
     encoded = Mock(wraps=encode_group)
     with patch.object(pipeline, "encode_group", encoded), patch.object(finishing, "encode_group", encoded):
@@ -44,5 +44,6 @@ def _add_despite_marks(run, call, add=pipeline.WriteRun._add):
     [(pipeline.WriteRun, "_add", _add_despite_marks), (finishing, "release", _release_without_writes)],
     ids=["prepares ignore marks", "commits in flight are invisible"],
 )
+@pytest.mark.slow
 def test_a_wrong_group_is_found(mutant):
     assert any(_violations(seed, partial(patch.object, *mutant)) for seed in range(1, 9))

@@ -30,7 +30,7 @@ STEPS = 24
 """Crashes come after so many steps of this length: a transaction takes about 18 ms."""
 
 
-@pytest.mark.parametrize("seed", range(1, 6))
+@pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 6))])
 def test_money_neither_comes_up_nor_gets_lost(seed: int) -> None:
     """Nor is anything else wrong that transactions of all kinds can show."""
     outcome = run_bank(seed, Plan(seconds=20))
