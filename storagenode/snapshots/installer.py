@@ -32,7 +32,7 @@ KEEP_ALIVE_SECONDS: Final = 4.0
 """While this node's own rate limit pauses a fetch, it calls this often so that the source keeps the snapshot open."""
 FETCHES_MAX: Final = 4
 SILENT_TRIES_MAX: Final = 40
-"""Consecutive empty or unanswered calls after which a specific repair source is abandoned."""
+"""Consecutive empty or unanswered calls after which a fetch abandons its repair source, or yields its slot."""
 RETRY_SECONDS: Final = 5.0
 """Retry interval after a local failure, such as a full disk."""
 RETRY_SECONDS_MAX: Final = 60.0
@@ -119,7 +119,9 @@ class Installer:
         try:
             async with self._slots:
                 backs_off = await self._attempt(hosted)
-            if backs_off:
+            if backs_off and hosted.partition_id in self._sources:  # callers of `mend` have their own backoff
+                await self._pause(hosted, RETRY_SECONDS)
+            elif backs_off:
                 pause = self._pauses.get(hosted, RETRY_SECONDS)
                 self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
                 await self._pause(hosted, pause)
@@ -199,9 +201,11 @@ class Installer:
         return None
 
     def _gives_up(self, hosted: HostedReplica, reply: _Reply | None, silent: int) -> bool:
-        """Whether to abandon the repair source that is used instead of the leader."""
+        """Whether to end a fetch that gets no chunk. One from the leader ends only if it may hold up another."""
         if hosted.partition_id not in self._sources:
-            return False
+            if reply is None or reply.state == _Reply.PACED:  # the download can resume
+                return False
+            return hosted.partition_id in self._queued or (silent > SILENT_TRIES_MAX and self._slots.locked())
         if reply is not None and reply.state == _Reply.NONE:
             self._refused.add(hosted.partition_id)
             return True

@@ -13,10 +13,11 @@ import pytest
 
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.source import IDLE_SECONDS
+from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
 from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
@@ -181,12 +182,119 @@ def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged
     run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
 
 
-async def damage_a_follower(made: SnapshotCluster) -> str:
+def withhold_snapshots(monkeypatch, applies):
+    """Replicas for which `applies` holds never have a snapshot ready. Returns the requests that they put off."""
+    real, requests = SnapshotSource._answer, []
+
+    async def answer(source, hosted, request):
+        if not applies(hosted):
+            return await real(source, hosted, request)
+        requests.append(request)
+        return SnapshotReply(state=SnapshotReply.PREPARING)
+
+    monkeypatch.setattr(SnapshotSource, "_answer", answer)
+    return requests
+
+
+def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeypatch):
+    requests = withhold_snapshots(monkeypatch, lambda hosted: hosted.replica.role == "leader")
+
+    async def story(made: SnapshotCluster) -> None:
+        away = await restart_without_state(made)
+        assert await made.cluster.until(lambda: requests, 5)
+        hosted = replica(made, away)
+        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        assert await made.cluster.until(lambda: installed(made, away), 30, step=0.5)
+        await made.check_items()
+
+    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
+
+
+def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
+    monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
+
+    async def story(made: SnapshotCluster) -> None:
+        await made.start()
+        await made.node("node-a").crash()
+        await made.write(2 * MANY)
+        await made.rest()
+        with monkeypatch.context() as patch:
+            requests = withhold_snapshots(
+                patch, lambda each: not requests or each.partition_id == requests[0].partition
+            )
+            made.node("node-a").start()
+            assert await made.cluster.until(lambda: requests, 5)
+            assert await made.cluster.until(lambda: installed(made, "node-a") == 1, 30, step=0.5)
+        await made.settle()
+        assert installed(made, "node-a") == 2
+        made.check()
+
+    run(5, story, partitions=2)
+
+
+def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
+    real, chunks = Installer._call, []
+
+    async def interrupted(installer, hosted, incoming, chunk):
+        chunks.append(chunk)
+        return None if chunk == 1 and chunks.count(1) < 50 else await real(installer, hosted, incoming, chunk)
+
+    async def story(made: SnapshotCluster) -> None:
+        await made.start()
+        await made.node("node-a").crash()
+        await made.write(2 * MANY, keys=2 * MANY)
+        await made.write(2 * MANY)
+        await made.rest()
+        made.node("node-a").start()
+        assert await made.cluster.until(lambda: chunks and installed(made, "node-a"), 40, step=0.5)
+        assert chunks.count(1) == 50
+        assert chunks == sorted(chunks)
+
+    monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
+    monkeypatch.setattr(Installer, "_call", interrupted)
+    run(5, story)
+
+
+def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatch):
+    real = Installer._restored
+
+    async def damaged_meanwhile(installer, hosted, snapshot):
+        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        withhold_snapshots(monkeypatch, lambda _: True)
+        return await real(installer, hosted, snapshot)
+
+    async def story(made: SnapshotCluster) -> None:
+        member = made.node(await restart_without_state(made))
+        assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30, step=0.5)
+        assert any(name.endswith(".data") for name in member.disk.list("data/snapshots"))
+        await made.check_items()
+
+    monkeypatch.setattr(Installer, "_restored", damaged_meanwhile)
+    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
+
+
+def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
+    times = []
+
+    async def failing(*_):
+        times.append(asyncio.get_running_loop().time())
+        raise OSError(errno.ENOSPC, "no space")
+
+    async def story(made: SnapshotCluster) -> None:
+        await damage_a_follower(made, disowned=True)
+        assert await made.cluster.until(lambda: len(times) >= 4, 60, step=1)
+        assert times[3] - times[2] == pytest.approx(5, abs=1)
+
+    monkeypatch.setattr(Installer, "_begin", failing)
+    run(5, story, expected_errors=("could not be kept", "a bit flipped"))
+
+
+async def damage_a_follower(made: SnapshotCluster, **how) -> str:
     await made.start()
     await made.write(MANY)
     await made.rest()
     hosted = replica(made, name := follower(made))
-    hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+    hosted.events.damaged(hosted, "a bit flipped", hidden=True, **how)
     return name
 
 
