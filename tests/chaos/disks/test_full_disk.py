@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
@@ -22,7 +23,8 @@ from trizone.storagenode.storage import stop_files
 
 pytestmark = pytest.mark.slow
 KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]
-SETTINGS = ("--set", f"log_segment_bytes={8 << 20}", "--set", f"disk_reserve_bytes={8 << 20}")
+RESERVE = 8 << 20
+SETTINGS = ("--set", f"log_segment_bytes={8 << 20}", "--set", f"disk_reserve_bytes={RESERVE}")
 PATIENCE = 90
 
 
@@ -53,6 +55,11 @@ def running(disks, data, port=0, *more):
 
 def pids(disks, data):
     return {process.name: process.pid for process in DataDirectory(disks.outside(data)).run_file().processes}
+
+
+def reported_free_bytes(disks, data):
+    shown = disks.run(*trizone_command("node", "list", "--json", "--data", str(data)))
+    return max(node["disk_free"] or 0 for node in json.loads(shown))
 
 
 def create(client, table):
@@ -97,6 +104,8 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         filler = disks.fill(disk)
         eventually(lambda: not accepts(client, "small", 1))
         assert count(client, "small") == 20
+        # Nodes free some space themselves, and they refuse writes before auto-admin has their next report.
+        eventually(lambda: disks.fill(disk) and reported_free_bytes(disks, data) < RESERVE)
         with pytest.raises(ClientError, match="short of disk space"):
             create(client, "new")
         client.delete_item(TableName="small", Key={"id": {"S": "19"}})
