@@ -32,7 +32,7 @@ KEEP_ALIVE_SECONDS: Final = 4.0
 """While this node's own rate limit pauses a fetch, it calls this often so that the source keeps the snapshot open."""
 FETCHES_MAX: Final = 4
 SILENT_TRIES_MAX: Final = 40
-"""Consecutive empty or unanswered calls after which a fetch abandons its repair source, or yields its slot."""
+"""Consecutive calls without a chunk after which a fetch abandons its repair source, or may yield its slot."""
 RETRY_SECONDS: Final = 5.0
 """Retry interval after a local failure, such as a full disk."""
 RETRY_SECONDS_MAX: Final = 60.0
