@@ -120,20 +120,20 @@ class RandomTransactions:
             return
         body = {"TransactItems": actions, "ClientRequestToken": self._token()}
         replies = await self._sent(body)
-        done = min((ended for reply, ended in replies if reply is not None and not reply.error), default=None)
+        done = min((ended for reply, _, ended in replies if reply is not None and not reply.error), default=None)
         if done is not None:
             asked.returned = done
             self._history.transactions.append(asked)
             await self._perhaps_replay(body)
             return
-        for reply, ended in replies:
-            self._refused(keys, reply, ended)
-        if any(reply is None or reply.error == IN_PROGRESS or reply.doubtful for reply, _ in replies):
+        for answered in replies:
+            self._refused(keys, *answered)
+        if any(reply is None or reply.error == IN_PROGRESS or reply.doubtful for reply, _, _ in replies):
             self._history.transactions.append(asked)  # it may have happened, or happen later
 
-    async def _sent(self, body: dict[str, Any]) -> list[tuple[Reply | None, float]]:
-        """The replies, and when they came: of one call or of two at once; and again while nothing is clear."""
-        replies: list[tuple[Reply | None, float]] = []
+    async def _sent(self, body: dict[str, Any]) -> list[tuple[Reply | None, float, float]]:
+        """Each reply with its call's start and end: of one call or two at once, and again while nothing is clear."""
+        replies: list[tuple[Reply | None, float, float]] = []
         for _ in range(SENT_AGAIN_MAX):
             calls = [self._transact(body) for _ in range(1 + (self._random.random() < 0.1))]
             replies += await asyncio.gather(*calls)
@@ -142,9 +142,10 @@ class RandomTransactions:
                 break
         return replies
 
-    async def _transact(self, body: dict[str, Any]) -> tuple[Reply | None, float]:
+    async def _transact(self, body: dict[str, Any]) -> tuple[Reply | None, float, float]:
+        invoked = self._history.now()
         reply = await self._call("TransactWriteItems", body, CANCELED, IN_PROGRESS)
-        return reply, self._history.now()
+        return reply, invoked, self._history.now()
 
     async def _perhaps_replay(self, body: dict[str, Any]) -> None:
         """What was done is done, whatever became of its items since: the same token succeeds, and does nothing."""
@@ -152,14 +153,14 @@ class RandomTransactions:
             await asyncio.sleep(self._random.uniform(0, 0.5))
             await self._call("TransactWriteItems", body)
 
-    def _refused(self, keys: list[str], reply: Reply | None, ended: float) -> None:
+    def _refused(self, keys: list[str], reply: Reply | None, invoked: float, ended: float) -> None:
         """Each failed condition tells what its item was; not all were looked at at the same moment."""
         if reply is None or reply.error != CANCELED:
             return
         for key, reason in zip(keys, reply.body["CancellationReasons"], strict=True):
             if reason["Code"] == "ConditionalCheckFailed":
                 found = self._known[key] = _value(reason.get("Item"))
-                read = Transaction(self._client.name, reply.last_sent, {key: found}, returned=ended)
+                read = Transaction(self._client.name, invoked, {key: found}, returned=ended)
                 self._history.transactions.append(read)
 
     def _action(self, key: str, asked: Transaction) -> dict[str, Any]:
@@ -219,7 +220,7 @@ class RandomTransactions:
             asked.reads.setdefault(key, _value(reply.body.get("Attributes")))
         elif reply.error == CONDITION_FAILED:
             self._known[key] = found = _value(reply.body.get("Item"))
-            self._note(reply.last_sent, reads={key: found})
+            self._note(asked.invoked, reads={key: found})  # a retry may get the first try's reply
 
     # --- parts ---
 
