@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-BEYOND_REPAIR: Final = "The data is damaged on every replica; the log of the storage nodes says what can be done"
-"""The error message for clients."""
-
 
 class Damage(NamedTuple):
     """The damage state of one replica. An empty `reason` means no damage.

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import internal
-from trizone.storagenode.replicas.damage import BEYOND_REPAIR
+from trizone.dynamo.errors import BEYOND_REPAIR, internal
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.addressing import range_refusal
@@ -46,8 +45,8 @@ def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder)
 
 
 def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
-    """Refuse so that a retry reaches another replica or the repaired one. Fail if repair is impossible."""
-    if hosted.damage.beyond_repair:
+    """Refuse so that a retry reaches an intact replica. Fail if repair is impossible and no other replica leads."""
+    if hosted.damage.beyond_repair and hosted.replica.leader in (0, hosted.replica.replica):
         responder.write(failure(internal(BEYOND_REPAIR), 0))
-    else:
-        responder.refuse(hosted.refusal(Refusal.NOT_READY))
+    else:  # a router takes NOT_READY to mean that this replica leads
+        responder.refuse(hosted.refusal(Refusal.NOT_READY if hosted.replica.role == "leader" else Refusal.NOT_LEADER))

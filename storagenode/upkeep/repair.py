@@ -104,13 +104,15 @@ class Repairs:
             _log.warning("partition %d is whole again", hosted.partition_id)
 
     async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
-        """Hand over to each peer at most once. If all replicas are damaged, leadership must not circle forever."""
+        """Hand over to each peer in turn. If all replicas are damaged, the repair's backoff slows the circling."""
         if hosted.replica.role == "leader" and (heir := self._hand_overs.to_any(hosted, frozenset(offered))):
             offered.add(heir)
             waited = 0.0
             while hosted.replica.role == "leader" and waited < HAND_OVER_SECONDS:
                 await asyncio.sleep(STEP_SECONDS)
                 waited += STEP_SECONDS
+        elif hosted.replica.role == "leader":
+            offered.clear()  # a peer that was away may be back
 
     # --- from local data ---
 

@@ -16,6 +16,8 @@ SERVICE_NAMESPACE = "com.amazonaws.dynamodb.v20120810"
 PROTOCOL_NAMESPACE = "com.amazon.coral.service"
 VALIDATION_NAMESPACE = "com.amazon.coral.validate"
 REPLY_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
+BEYOND_REPAIR = "The data is damaged on every replica; the log of the storage nodes says what can be done"
+"""Callers of storage nodes recognise these two by their text, so it must not change."""
 
 # Errors of the protocol layer, which are not in the service's model, carry the namespace of that layer.
 _NAMESPACES = {

@@ -47,7 +47,7 @@ from trizone.cluster.requests.routing import (
 )
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import ApiError, overloaded, unavailable
+from trizone.dynamo.errors import BEYOND_REPAIR, ApiError, internal, overloaded, unavailable
 
 TICK = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
@@ -294,14 +294,17 @@ class Executor:
         for request, reply in answered:
             if request is None or request.done is None:
                 continue  # already timed out
-            if reply.HasField("refusal"):
+            result = reply.WhichOneof("result")
+            if result == "refusal":
                 self._refused(request, lane.node, reply.refusal)
                 continue
             if not request.call.any_replica:
                 self._routes.learn(request.partition.id, lane.node)
                 if request.hops or request.pauses:
                     self.retries.refill(request.partition.id)
-            self._finish(request, reply)
+            # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
+            is_damaged = result == "failure" and reply.failure.message == BEYOND_REPAIR
+            self._finish(request, internal(BEYOND_REPAIR) if is_damaged else reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
         if refusal.HasField("split"):

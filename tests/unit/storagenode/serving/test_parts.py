@@ -28,6 +28,7 @@ class Node:
         damage = Damage("a row fails its checksum", beyond_repair=True)
         self.hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, damage=damage, partition=self.leader.partition)
         self.hosted.answers, self.hosted.payloads, self.hosted.propose_gathered = PendingAnswers(), [], self._propose
+        self.hosted.replica.leader = self.hosted.replica.replica
         self.hosted.not_serving.return_value = REFUSED
         clock, find = Mock(boottime=lambda: 0.0, wall=lambda: NOW_MS / 1000), lambda _: self.hosted
         writes = WriteHandler(clock, None, None, Mock(limits_writes=False), find, lambda: 0)

@@ -1,0 +1,103 @@
+"""A replica that finds no source for its repair: its errors count as errors, and it yields to intact replicas."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.checkers.bank import marks_left
+from tests.simulation.harness.replicas import leader, replica
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.cluster.requests.call import Call
+from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import ApiError
+from trizone.replication.effects import Effects
+from trizone.router.transactions.coordinator import finish
+from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
+from trizone.storagenode.upkeep.repair import AGAIN_SECONDS_MAX
+
+HOPELESS = Damage("rows are lost", hidden=True, beyond_repair=True)
+KEYS = [{"id": {"S": str(number)}} for number in range(8)]
+
+
+def damage_all(world, partition, damage):
+    for node in world.cluster.nodes:
+        for hosted in node.hosted_all():
+            if hosted.partition_id == partition:
+                hosted.damage = damage
+
+
+@pytest.mark.parametrize("any_replica", [False, True])
+@pytest.mark.parametrize(
+    "kind", ["Statistics", "ReadStream", "TransactGet", "Finish", "Digest", "ReadRange", "ReadRegion", "DropTombstones"]
+)
+def test_no_caller_can_take_the_failure_for_an_empty_result(kind, any_replica):
+    async def story(world):
+        await world.start()
+        hosted, executor = replica(world, "node-a"), world.cluster.routers[0].router.executor
+        damage_all(world, hosted.partition_id, HOPELESS)
+        partition, table = executor.topology.partition(hosted.partition_id), executor.topology.table(hosted.table_id)
+        with pytest.raises(ApiError, match="damaged on every replica") as raised:
+            await executor.call(Call.to(partition, table, getattr(storage_pb2, kind)(), any_replica=any_replica))
+        assert raised.value.status == 500
+
+    run(1, story, in_memory=True)
+
+
+@pytest.mark.slow
+def test_a_commit_that_meets_damage_is_finished_after_a_late_repair():
+    async def story(world):
+        await world.start()
+        partition = replica(world, "node-a").partition_id
+
+        def after_damage(*arguments, commit):
+            damage_all(world, partition, HOPELESS)
+            return finish(*arguments, commit=commit)
+
+        puts = [{"Put": {"TableName": TABLE, "Item": key}} for key in KEYS]
+        with patch("trizone.router.transactions.coordinator.finish", after_damage):
+            reply = await world.client.call_once("TransactWriteItems", {"TransactItems": puts})
+            await asyncio.sleep(900)  # the ledger's row expires
+        damage_all(world, partition, NO_DAMAGE)
+        assert await world.cluster.until(lambda: not marks_left(world.cluster), 30)
+        scan = await world.client.call("Scan", {"TableName": TABLE, "ConsistentRead": True})
+        assert (scan.body["Count"], reply.error) == (len(KEYS), "InternalServerError")
+
+    run(1, story, partitions=2, in_memory=True)
+
+
+@pytest.mark.parametrize("damage", [HOPELESS, Damage("a row fails its checksum")])
+def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
+    async def story(world):
+        await world.start()
+        first, router = leader(world), world.cluster.routers[0]
+        await router.crash()
+        world.cluster.start()
+        assert await world.cluster.until(lambda: router.ready, 5)
+        replica(world, first).damage = damage
+        world.node(first).hand_over_all()
+        hosted = replica(world, first)
+        assert await world.cluster.until(lambda: hosted.replica.leader not in (0, hosted.replica.replica), 5)
+        reply = await world.client.call_once("PutItem", {"TableName": TABLE, "Item": KEYS[0]})
+        assert reply.error == ""
+
+    run(1, story, in_memory=True)
+
+
+def test_a_leader_whose_hand_overs_all_failed_tries_again():
+    async def story(world):
+        await world.start()
+        await world.write(20)
+        node, hosted = world.node(leader(world)).node, replica(world, leader(world))
+        with patch.object(type(hosted.replica.elections), "hand_over", lambda *_: Effects()):
+            node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=True, disowned=True)
+            await asyncio.sleep(20)
+            assert hosted.damage.beyond_repair
+        assert await world.cluster.until(lambda: not hosted.damage.reason, AGAIN_SECONDS_MAX, step=1)
+        await world.settle()
+        world.check()
+        await world.check_items()
+
+    run(1, story, in_memory=True)
