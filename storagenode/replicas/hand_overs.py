@@ -40,6 +40,11 @@ class HandOvers:
         hosted.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))
         return others[0]
 
+    def to_intact(self, hosted: HostedReplica) -> None:
+        """Hand over to a replica that can serve, unless a hand-over is under way."""
+        if not hosted.replica.handing_over:
+            self.to_any(hosted, frozenset(peer for peer in hosted.nodes if self._peers.lacks_state(hosted, peer)))
+
     def to(self, hosted: HostedReplica, to: int) -> None:
         """Hand over leadership to replica `to`."""
         if hosted.replica.role == "leader":

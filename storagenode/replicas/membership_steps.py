@@ -21,7 +21,7 @@ CAUGHT_UP_ENTRIES: Final = 1000
 class CatchUpStatus:
     """A leader's view of its log, each peer's match position (0: no reply yet), and which peers respond.
 
-    `lacks_state`: whether a replica has no state, or is locked. A locked one keeps up with the log, but serves nothing.
+    `lacks_state`: whether a replica has no state, or is locked or damaged. It may keep up, but serves nothing.
     """
 
     leader: int

@@ -169,7 +169,7 @@ class Peers:
         return NEVER if beats is None else beats.last_answer_at
 
     def lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
-        """Whether replica `peer` had no state, or was locked, when it last answered this node."""
+        """Whether replica `peer` had no state, or was locked or damaged, when it last answered this node."""
         link = self._links.get(hosted.node_of(peer))
         return link is not None and hosted.partition_id in link.stateless
 
@@ -282,7 +282,7 @@ class Peers:
                         del self._early_leaders[next(iter(self._early_leaders))]
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
-                if hosted.replica.lacks_state or hosted.locked:
+                if hosted.replica.lacks_state or hosted.locked or hosted.damage.refuses:
                     batch.stateless(append.partition)
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 

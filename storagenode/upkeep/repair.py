@@ -70,6 +70,7 @@ class Repairs:
             self._busy.add(hosted.partition_id)
             _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, reason)
             self._tasks.essential(self._repair(hosted))
+            self._tasks.essential(self._avoid_leading(hosted))
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Committed entries are unreadable: fetch the state from a replica that has applied them."""
@@ -102,6 +103,13 @@ class Repairs:
         if not hosted.dropped:
             self.repaired += 1
             _log.warning("partition %d is whole again", hosted.partition_id)
+
+    async def _avoid_leading(self, hosted: HostedReplica) -> None:
+        """A replica may win an election during a long repair, and would then block its partition."""
+        while hosted.damage.reason and not hosted.dropped:
+            await asyncio.sleep(AGAIN_SECONDS_FIRST)
+            if hosted.damage.refuses and hosted.replica.role == "leader" and not hosted.dropped:
+                self._hand_overs.to_intact(hosted)
 
     async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
         """Hand over to each peer in turn. If all replicas are damaged, the repair's backoff slows the circling."""

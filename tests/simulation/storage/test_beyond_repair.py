@@ -101,3 +101,56 @@ def test_a_leader_whose_hand_overs_all_failed_tries_again():
         await world.check_items()
 
     run(1, story, in_memory=True)
+
+
+@pytest.mark.parametrize("intact", range(2))
+def test_an_eventual_read_finds_the_one_intact_follower(intact):
+    async def story(world):
+        await world.start()
+        followers = [node.name for node in world.cluster.nodes if node.name != leader(world)]
+        damage_all(world, replica(world, "node-a").partition_id, Damage("a row fails its checksum"))
+        replica(world, followers[intact]).damage = NO_DAMAGE
+        assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": KEYS[0]})).error == ""
+
+    run(1, story, in_memory=True)
+
+
+@pytest.mark.parametrize("is_elected", [False, True])
+def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        repairs, hosted = world.node(leader(world)).node.upkeep.repairs, replica(world, leader(world))
+        epoch = hosted.replica.epoch
+        async with repairs._copier.bulk:
+            repairs.damaged(hosted, "rows are lost", hidden=True)
+            assert await world.put(5)
+            if is_elected:
+                await asyncio.sleep(5)
+                hand_overs = world.node(leader(world)).node.upkeep.repairs._hand_overs
+                hand_overs.to(replica(world, leader(world)), hosted.replica.replica)
+            await asyncio.sleep(60)
+            assert await world.put(5)
+            assert hosted.replica.epoch == epoch + (3 if is_elected else 1)
+        assert await world.cluster.until(lambda: hosted.serving and not hosted.damage.reason, 60, step=1)
+        await world.check_items()
+
+    run(1, story, in_memory=True)
+
+
+@pytest.mark.parametrize("down", [0, 1])
+def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        for node in world.cluster.nodes[:down]:
+            await node.crash()
+        for node in world.cluster.nodes[down:]:
+            hosted = replica(world, node.name)
+            node.node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=True, disowned=True)
+        await asyncio.sleep(90)
+        epoch = hosted.replica.epoch
+        await asyncio.sleep(30)
+        assert hosted.replica.epoch <= epoch + 3
+
+    run(1, story, in_memory=True)

@@ -235,14 +235,14 @@ def after_refusal(
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else TableLockedError(refusal.detail))
         case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else unavailable(refusal.detail))
+        case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
+            return sent.tries.again(routes.next_node(partition, node, now), news=True)
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.STALE_EPOCH:
             if refusal.leader_node == node:
                 return _stale_epoch(routes, partition, node, refusal, sent, now)
             return _not_leader(routes, partition, node, refusal, sent, now)
-        case _Reason.NOT_READY | _Reason.OVERLOADED if sent.any_replica:
-            return sent.tries.again(routes.next_node(partition, node, now), news=True)
         case _Reason.NOT_READY:
             routes.learn(partition.id, node, refusal.epoch)
             return sent.tries.again(node, news=False)
