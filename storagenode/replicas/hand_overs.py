@@ -40,10 +40,20 @@ class HandOvers:
         hosted.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))
         return others[0]
 
-    def to_intact(self, hosted: HostedReplica) -> None:
-        """Hand over to a replica that can serve, unless a hand-over is under way."""
-        if not hosted.replica.handing_over:
-            self.to_any(hosted, frozenset(peer for peer in hosted.nodes if self._peers.lacks_state(hosted, peer)))
+    def to_intact(self, hosted: HostedReplica, heard_within: float, avoiding: frozenset[int] = frozenset()) -> None:
+        """Hand over to a live replica that can serve. Without one, ask all again, as only appends bring such news."""
+        replica, since = hosted.replica, self._clock.boottime() - heard_within
+        if replica.role != "leader" or replica.handing_over or hosted.dropped:
+            return
+        heirs = [heir for heir in replica.elections.heirs if heir != replica.replica]
+        unable = avoiding.union(
+            heir
+            for heir in heirs
+            if self._peers.lacks_state(hosted, heir) or self._peers.last_heard(hosted.node_of(heir)) < since
+        )
+        if not self.to_any(hosted, unable):
+            for heir in heirs:
+                hosted.perform(replica.sending.not_followed(heir))
 
     def to(self, hosted: HostedReplica, to: int) -> None:
         """Hand over leadership to replica `to`."""

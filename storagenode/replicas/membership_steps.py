@@ -85,8 +85,8 @@ def next_step(record: Partition, membership: Membership, progress: CatchUpStatus
 def _towards(voters: tuple[int, ...], membership: Membership, progress: CatchUpStatus) -> Step:
     """The next step toward these voters. One of them takes over as leader if it can."""
     if progress.leader not in voters:
-        heirs = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
-        if heirs:
+        ready = [replica for replica in membership.full_voters if replica in voters and progress.is_ready(replica)]
+        if heirs := list(filter(progress.can_serve, ready)):
             return TransferLeadership(max(heirs, key=progress.match_of))
     return Promote(voters)
 

@@ -93,9 +93,8 @@ class Pressure:
         }
         if self._flusher.full and not quorum_has_room(replica.membership, able.__contains__):
             return []  # this node cannot record its vote, so nobody would win; it can still serve reads
-        return [
-            heir for heir in replica.elections.heirs if heir in able and heir not in replica.sending.installing_peers
-        ]
+        able.difference_update(replica.sending.installing_peers)
+        return [heir for heir in replica.elections.heirs if heir in able and not self._peers.lacks_state(hosted, heir)]
 
     def _hand_over(self) -> bool:
         """Start hand-overs until a window of them is under way; whether any is."""
@@ -111,4 +110,7 @@ class Pressure:
             if ready := [heir for heir in self._successors(hosted) if (replica.match_of(heir) or 0) >= least]:
                 self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])
                 moving += 1
+            elif not hosted.locked:  # without writes, no append would tell that a follower has its state again
+                for heir in filter(partial(self._peers.lacks_state, hosted), replica.elections.heirs):
+                    hosted.perform(replica.sending.not_followed(heir))
         return moving > 0

@@ -36,7 +36,6 @@ class Locking:
         self._tasks = parts.tasks
         self._space = parts.space
         self._replicas = parts.replicas
-        self._peers = parts.peers
         self._hand_overs = parts.hand_overs
         self._installer = installer
         self._settings = parts.settings
@@ -141,17 +140,8 @@ class Locking:
         if now < self._ask_at.setdefault(hosted, now + CHECK_SECONDS):
             return
         self._ask_at[hosted] = now + ASK_SECONDS
-        heirs = [heir for heir in replica.elections.heirs if heir != replica.replica]
-        unable = frozenset(
-            heir
-            for heir in heirs
-            if self._peers.lacks_state(hosted, heir)
-            or replica.match_of(heir) != replica.last_position
-            or now - self._peers.last_heard(hosted.node_of(heir)) > ASK_SECONDS
-        )
-        if not self._hand_overs.to_any(hosted, unable):
-            for heir in heirs:
-                hosted.perform(replica.sending.not_followed(heir))
+        behind = frozenset(heir for heir in replica.elections.heirs if replica.match_of(heir) != replica.last_position)
+        self._hand_overs.to_intact(hosted, ASK_SECONDS, behind)
 
     def _bound_deferred(self, locked: list[HostedReplica]) -> None:
         """While the node's deferred entries exceed their bound, one follower after another takes its leader's state.

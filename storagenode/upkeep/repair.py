@@ -108,19 +108,21 @@ class Repairs:
         """A replica may win an election during a long repair, and would then block its partition."""
         while hosted.damage.reason and not hosted.dropped:
             await asyncio.sleep(AGAIN_SECONDS_FIRST)
-            if hosted.damage.refuses and hosted.replica.role == "leader" and not hosted.dropped:
-                self._hand_overs.to_intact(hosted)
+            if hosted.damage.refuses:
+                self._hand_overs.to_intact(hosted, HAND_OVER_SECONDS)
 
     async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
-        """Hand over to each peer in turn. If all replicas are damaged, the repair's backoff slows the circling."""
-        if hosted.replica.role == "leader" and (heir := self._hand_overs.to_any(hosted, frozenset(offered))):
+        """Hand over to each peer once, and later only to those that serve. The repair's backoff slows any circling."""
+        if hosted.replica.role != "leader":
+            return
+        if heir := self._hand_overs.to_any(hosted, frozenset(offered)):
             offered.add(heir)
-            waited = 0.0
-            while hosted.replica.role == "leader" and waited < HAND_OVER_SECONDS:
-                await asyncio.sleep(STEP_SECONDS)
-                waited += STEP_SECONDS
-        elif hosted.replica.role == "leader":
-            offered.clear()  # a peer that was away may be back
+        else:
+            self._hand_overs.to_intact(hosted, HAND_OVER_SECONDS)
+        waited = 0.0
+        while hosted.replica.handing_over and waited < HAND_OVER_SECONDS:
+            await asyncio.sleep(STEP_SECONDS)
+            waited += STEP_SECONDS
 
     # --- from local data ---
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.checkers.bank import marks_left
+from tests.simulation.faults.members import change_node
 from tests.simulation.harness.replicas import leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.cluster.requests.call import Call
-from trizone.cluster.wire import storage_pb2
+from trizone.cluster.wire import admin_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.replication.effects import Effects
 from trizone.router.transactions.coordinator import finish
@@ -86,13 +88,14 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
     run(1, story, in_memory=True)
 
 
-def test_a_leader_whose_hand_overs_all_failed_tries_again():
+@pytest.mark.parametrize("hidden", [False, True])
+def test_a_leader_whose_hand_overs_all_failed_tries_again(hidden):
     async def story(world):
         await world.start()
         await world.write(20)
         node, hosted = world.node(leader(world)).node, replica(world, leader(world))
         with patch.object(type(hosted.replica.elections), "hand_over", lambda *_: Effects()):
-            node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=True, disowned=True)
+            node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=hidden, disowned=True)
             await asyncio.sleep(20)
             assert hosted.damage.beyond_repair
         assert await world.cluster.until(lambda: not hosted.damage.reason, AGAIN_SECONDS_MAX, step=1)
@@ -152,5 +155,61 @@ def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
         epoch = hosted.replica.epoch
         await asyncio.sleep(30)
         assert hosted.replica.epoch <= epoch + 3
+
+    run(1, story, in_memory=True)
+
+
+async def begin_long_repair(world, name):
+    """The repair waits until the returned stack is closed."""
+    repairs, stack = world.node(name).node.upkeep.repairs, AsyncExitStack()
+    await stack.enter_async_context(repairs._copier.bulk)
+    repairs.damaged(replica(world, name), "rows are lost", hidden=True)
+    return stack
+
+
+@pytest.mark.parametrize("trouble", ["damage", "damage and a zone down", "full disk", "drain"])
+def test_a_leader_in_trouble_waits_for_a_repaired_follower(trouble):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await asyncio.sleep(2)  # all nodes have heard each other
+        first = leader(world)
+        others = [node.name for node in world.cluster.nodes if node.name != first and node.hosted_all()]
+        if trouble == "damage and a zone down":
+            await world.node(others.pop()).crash()
+        repairs = {name: await begin_long_repair(world, name) for name in others}
+        assert await world.put(5)
+        watched = replica(world, others[0]).replica
+        epoch = watched.epoch
+        if trouble == "full disk":
+            world.node(first).disk.fill(100_000)
+        elif trouble == "drain":
+            await change_node(world, first, admin_pb2.NodeRequest.DRAIN)
+        else:
+            repairs[first] = await begin_long_repair(world, first)
+            await asyncio.sleep(3)
+            hand_overs = world.node(leader(world)).node.upkeep.repairs._hand_overs
+            hand_overs.to(replica(world, leader(world)), replica(world, first).replica.replica)
+        await asyncio.sleep(40)
+        assert watched.epoch <= epoch + 3
+        for name in sorted(repairs.keys() - {leader(world)}):
+            await repairs[name].aclose()
+        await asyncio.sleep(5)
+        assert await world.put(5)
+
+    run(2, story, in_memory=True, zones=(2, 2, 2) if trouble == "drain" else (1, 1, 1))
+
+
+def test_eventual_reads_learn_the_leader_from_a_damaged_follower():
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        executor = world.cluster.routers[0].router.executor
+        await begin_long_repair(world, leader(world))
+        await asyncio.sleep(3)
+        with patch.object(executor, "_refused", wraps=executor._refused) as refused:
+            for key in KEYS:
+                assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": key})).error == ""
+        assert refused.call_count == 1
 
     run(1, story, in_memory=True)

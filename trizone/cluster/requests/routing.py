@@ -236,6 +236,8 @@ def after_refusal(
         case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else unavailable(refusal.detail))
         case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
+            if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
+                routes.learn(partition.id, refusal.leader_node, refusal.epoch)
             return sent.tries.again(routes.next_node(partition, node, now), news=True)
         case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:
             return _not_leader(routes, partition, node, refusal, sent, now)
