@@ -27,6 +27,8 @@ IDLE_FULL_SECONDS: Final = 10.0
 """The same while the log is so large that writes may soon be refused."""
 HOLD_SECONDS: Final = 1.0
 """The rate limit delays one reply this long at most, within the caller's timeout. The rest delays the next chunk."""
+READ_ERRORS_MAX: Final = 10
+"""Read errors in one transfer before its snapshot is deleted. Until the next one, a power loss costs the state."""
 
 _Reply = replication_pb2.SnapshotReply
 _log = logging.getLogger(__name__)
@@ -37,6 +39,7 @@ class _Sending:
     reader: SnapshotReader
     manifest: bytes
     asked_at: float
+    read_errors: int = 0
 
 
 class SnapshotSource:
@@ -99,6 +102,9 @@ class SnapshotSource:
         except (SnapshotCorrupt, OSError) as error:
             if self._sending.get(request.partition) is not sending:  # its file was closed meanwhile: no damage
                 return _Reply(state=_Reply.PACED)
+            sending.read_errors += 1
+            if isinstance(error, OSError) and sending.read_errors <= READ_ERRORS_MAX:
+                return _Reply(state=_Reply.PACED)
             _log.error("a snapshot is rebuilt for a follower: %s", error)
             self._close(request.partition)
             await self._copier.give_up(sending.reader.snapshot)
@@ -118,8 +124,10 @@ class SnapshotSource:
         except OSError as error:
             _log.error("a snapshot cannot be opened for a follower: %s", error)
             return None
-        self._close(hosted.partition_id)
         sending = _Sending(reader, encode_manifest(newest.manifest), self._time.now())
+        if (before := self._sending.get(hosted.partition_id)) is not None and before.manifest == sending.manifest:
+            sending.read_errors = before.read_errors
+        self._close(hosted.partition_id)
         self._sending[hosted.partition_id] = sending
         self._trimmer.pin(hosted.partition_id, newest.position)
         return sending

@@ -26,3 +26,8 @@ class ReadInterrupted(StoreError):  # noqa: N818
 def is_out_of_space(error: BaseException) -> bool:
     """Whether a store or a file failed for lack of space, so that the same call may succeed later."""
     return isinstance(error, StoreFull) or (isinstance(error, OSError) and error.errno in FULL_ERRORS)
+
+
+def is_of_system(error: BaseException) -> bool:
+    """Whether a system call failed, which proves no damage. LMDB's own codes are negative."""
+    return isinstance(error, OSError) or getattr(error.__cause__, "code", 0) > 0

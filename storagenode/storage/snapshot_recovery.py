@@ -8,7 +8,7 @@ from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.storage.errors import is_out_of_space
+from trizone.storagenode.storage.errors import is_of_system, is_out_of_space
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder
 from trizone.storagenode.storage.store import Store, StoreError, Stores
@@ -52,7 +52,7 @@ def restore_state(
     """Restore a replica's store from a snapshot that reaches at least the start of its log. Blocks.
 
     Without such a snapshot, the replica starts without state and serves nothing until its leader sends one. Raises
-    LogBroken, StoreUnknown.
+    LogBroken, StoreError, OSError.
     """
     applied = store.applied().position
     _require_log_reaches(found, applied)
@@ -66,7 +66,10 @@ def restore_state(
             raise
         except (SnapshotCorrupt, StoreError, OSError) as error:
             if is_out_of_space(error):
-                raise  # the snapshot is intact, and may be the only copy
+                raise
+            if is_of_system(error):  # the snapshot may be intact, and the only copy
+                _log.error("snapshot %s cannot be restored now, and is kept: %s", usable.name, error)
+                raise
             _log.error("the snapshot of partition %d is of no use: %s", found.partition, error)
             folder.remove(usable)
     if store.applied().position >= first_position - 1:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -244,3 +245,27 @@ def test_a_log_beyond_its_bound_is_trimmed_soon_after_snapshots_can_be_written_a
         await made.check_items()
 
     run(19, story, expected_errors=("no snapshot of partition",))
+
+
+@pytest.mark.parametrize(("failures", "is_kept"), [(3, True), (15, False)])
+def test_a_leader_deletes_its_snapshot_only_if_read_errors_last(failures, is_kept):
+    async def story(made):
+        await made.start()
+        away = made.node(follower(made))
+        await away.crash()
+        await made.write(400)
+        await made.rest()
+        errors, disk = [OSError(errno.EIO, "the disk fails")] * failures, made.node(leader(made)).disk
+
+        def fault(operation, path):
+            return errors.pop() if errors and path.endswith(".data") and operation == "read" else None
+
+        disk.fault = fault
+        away.start()
+        with patch.object(disk, "remove", wraps=disk.remove) as remove:
+            await made.settle(60.0)
+        removed = [call for call in remove.call_args_list if call.args[0].endswith(".data")]
+        assert (errors, installed(made, away.name), not removed) == ([], 1, is_kept)
+        made.check()
+
+    run(1, story, in_memory=True)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import errno
+from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
 
+import lmdb
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
@@ -16,10 +19,11 @@ from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
+from trizone.storagenode.storage.lmdb_environment import _lmdb_errors
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.snapshot_recovery import log_summary, restore_state
-from trizone.storagenode.storage.store import Applied, Store, WriteBatch
+from trizone.storagenode.storage.store import Applied, Store, StoreBroken, WriteBatch
 
 PARTITION, REPLICA, OTHER = 7, 901, 902
 FOUND = RecoveredReplica(
@@ -191,3 +195,28 @@ def test_the_core_knows_every_epoch_it_may_be_asked_for(
 def test_a_log_whose_beginning_is_lost_stops_the_node() -> None:
     with pytest.raises(LogBroken, match="the beginning of partition 7 in the log is lost"):
         log_summary(replace(FOUND, first_position=31, epochs=()))
+
+
+@pytest.mark.parametrize("code", [errno.EIO, errno.EMFILE, errno.EACCES, errno.ENOSPC])
+def test_a_snapshot_outlives_an_error_of_the_system(disk, folder, stores, code):
+    put_snapshot(folder, 20)
+    disk.fault = lambda found, _: OSError(code, "for now") if found == "read" else None
+    with pytest.raises(OSError, match="for now"):
+        recover(folder, stores, 0)
+    disk.fault = None
+    assert recover(folder, stores, 0)[0].get(b"key") == b"20"
+
+
+@pytest.mark.parametrize("is_damage", [False, True])
+def test_lmdb_costs_a_snapshot_only_if_it_reports_damage(folder, stores, tmp_path, is_damage):
+    put_snapshot(folder, 20)
+    (tmp_path / "data.mdb").write_bytes(b"?" * 16384)
+
+    def restore(*_):
+        with _lmdb_errors():
+            lmdb.open(str(tmp_path if is_damage else tmp_path / "missing"), create=False)
+
+    stores.restore = restore
+    with nullcontext() if is_damage else pytest.raises(StoreBroken):
+        recover(folder, stores, 0)
+    assert (folder.newest(PARTITION, REPLICA) is None) == is_damage
