@@ -76,6 +76,8 @@ async def when_there_is_room(
             work()
         except (OSError, LogFull, StoreFull) as error:
             undo()
+            with suppress(OSError):
+                stop_files.record_steady(disk, folder)  # three attempts would count as crashes, and discard every store
             if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
                 raise LogBroken(f"{folder} cannot be opened ({error}): raise the limit on open files") from error
             if isinstance(error, OSError) and not is_out_of_space(error):
@@ -83,7 +85,6 @@ async def when_there_is_room(
                     f"the disk of {folder} fails ({error}): replace it, or start again once it works"
                 ) from error
             with suppress(OSError):
-                stop_files.record_steady(disk, folder)  # three attempts would count as crashes, and discard every store
                 space.measure(log_is_short=True)
                 space.empty_trash(short=True)
             raise StoreFull(str(error)) from error

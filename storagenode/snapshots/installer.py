@@ -248,7 +248,12 @@ class Installer:
             return None
         if manifest.partition != hosted.partition_id:
             return None
-        if not self._copier.space.request(2 * manifest.size):  # the snapshot, and the store that is made from it
+        fits = self._copier.space.request(2 * manifest.size)  # the snapshot, and the store that is made from it
+        if hosted.damage.reason:  # its snapshots may be intact, so only those that are in the way go now
+            for old in self._folder.all(manifest.partition, hosted.replica.replica):
+                if old.position >= manifest.position or not fits:
+                    await self._copier.give_up(old)
+        if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
         if manifest.encrypted:
             self._guard.set()

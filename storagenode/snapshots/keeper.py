@@ -34,6 +34,7 @@ class SnapshotKeeper:
         self._clock = parts.clock
         self._log = parts.log
         self._space = parts.space
+        self._folder = parts.folder
         self._replicas = parts.replicas
         self._copier = copier
         self._trimmer = trimmer
@@ -68,7 +69,7 @@ class SnapshotKeeper:
         while (hosted := self._due()) is not None:
             taken = await self._copier.take(hosted)
             self._wanted.pop(hosted.partition_id, None)  # a follower that needs a newer one asks again
-            if not (taken or hosted.dropped):
+            if not hosted.dropped and (not taken or self._lacks_snapshot(hosted)):
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
             self._trimmer.trim()
         await self._compact_one()
@@ -104,6 +105,8 @@ class SnapshotKeeper:
             logged = self._copier.logged_since(hosted.partition_id)
             if hosted.partition_id in self._wanted or outgrown(hosted, logged, self._settings.snapshot_log_bytes):
                 return hosted
+            if self._lacks_snapshot(hosted):
+                return hosted
             if log.oldest_segment <= self._damaged_segments.newest and self._rests_on_damage(hosted):
                 return hosted
         pins = pinning(ready, log) if self._trimmer.fullness() > KEEP_FOR_ALL else []
@@ -115,6 +118,12 @@ class SnapshotKeeper:
         """Whether the retry delay has passed. It is shorter if a follower waits or an oversized log blocks writes."""
         sooner = RETRY_SECONDS - RETRY_WANTED_SECONDS if partition in self._wanted or self._trimmer.hurries() else 0.0
         return self._not_before.get(partition, now) - sooner <= now
+
+    def _lacks_snapshot(self, hosted: HostedReplica) -> bool:
+        """Whether a power loss would cost the replica its intact state."""
+        if hosted.replica.first_position == 1 or hosted.damage.reason:
+            return False
+        return self._folder.newest(hosted.partition_id, hosted.replica.replica) is None
 
     def _rests_on_damage(self, hosted: HostedReplica) -> bool:
         """Whether trimming the damaged segment needs a snapshot of this replica."""

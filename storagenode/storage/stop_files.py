@@ -68,7 +68,7 @@ def count_start(disk: Disk, directory: str, stop: LastStop) -> None:
 
 
 def record_steady(disk: Disk, directory: str) -> None:
-    """This run lasted `STEADY_SECONDS`, or only lacked disk space. Needs no space itself."""
+    """This run lasted `STEADY_SECONDS`, or met an error of the disk. Needs no space itself."""
     if disk.exists(f"{directory}/{_STARTS}"):
         disk.remove(f"{directory}/{_STARTS}")
 

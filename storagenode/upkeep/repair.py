@@ -220,10 +220,9 @@ class Repairs:
         if replica.role == "leader":
             self._beyond_repair(hosted)
             return False
-        async with self._copier.bulk:  # damaged snapshots must not remain beside the new one
+        async with self._copier.bulk:  # a snapshot of the damaged state must not appear during the fetch
             if not hosted.damage.reason:  # a snapshot from the leader was installed meanwhile
                 return True
-            await self._executor.run(partial(self._folder.remove_all, hosted.partition_id, replica.replica))
         hopeful = False
         for source in sorted(others, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too

@@ -75,8 +75,12 @@ class LocalDisk:
         return self._file(os.open(path, flags, 0o600))
 
     def exists(self, path: str) -> bool:
-        """Whether there is a file or folder of this name."""
-        return os.path.exists(path)
+        """Whether there is a file or folder of this name. Raises OSError if that is unknown."""
+        try:
+            os.stat(path)
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        return True
 
     def list(self, path: str) -> list[str]:
         """Names in a folder, sorted."""

@@ -130,3 +130,10 @@ def test_without_a_boot_id_every_process_counts_as_a_new_boot(tmp_path: Path) ->
     command = [sys.executable, "-c", program, str(tmp_path / "missing")]
     first, second = (subprocess.check_output(command).split() for _ in range(2))
     assert first[0] == first[1] != second[0]
+
+
+def test_a_file_that_cannot_be_looked_up_does_not_count_as_missing(tmp_path):
+    (tmp_path / "loop").symlink_to("loop")
+    with pytest.raises(OSError, match="symbolic links"):
+        LocalDisk().exists(str(tmp_path / "loop"))
+    assert not LocalDisk().exists(str(tmp_path / "missing"))

@@ -59,10 +59,6 @@ class Node:
         """As an executor does."""
         return function()
 
-    def remove_all(self, partition: int, replica: int) -> None:  # noqa: ARG002
-        """The folder's."""
-        self._step(0)
-
     def snapshot_position(self, partition: int) -> int:
         """The log's. Raises KeyError for a partition that is not here."""
         if self.hosted.dropped:
@@ -92,7 +88,7 @@ class Node:
                 await work
 
 
-@pytest.mark.parametrize("at", range(4))
+@pytest.mark.parametrize("at", range(1, 4))
 async def test_a_replica_may_be_dropped_in_every_step_of_its_repair(at: int) -> None:
     node = Node(at)
     await node.repair()
@@ -130,7 +126,6 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
     restoration = SimpleNamespace(open_empty=open_empty, discard=lambda: done.append("discarded"))
     fakes: Any = SimpleNamespace(
         all=lambda *_: [],
-        remove_all=lambda *_: None,
         restore=lambda *_: restoration,
         bulk=asyncio.Lock(),
         mend=mend,

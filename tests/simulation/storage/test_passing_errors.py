@@ -1,0 +1,68 @@
+"""Errors of a disk that pass cost no durable state."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+
+from tests.simulation.harness.replicas import MANY, follower, replica
+from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.storage import stop_files
+
+
+async def with_trimmed_logs(world):
+    await world.start()
+    await world.write(MANY)
+    await world.rest()
+    assert all(replica(world, node.name).replica.first_position > 1 for node in world.cluster.nodes)
+
+
+def fail_reads(node, part_of_path):
+    node.disk_fails = True
+    error = OSError(errno.EIO, "the disk fails")
+    node.disk.fault = lambda operation, path: error if operation == "read" and part_of_path in path else None
+
+
+def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
+    async def story(world):
+        await with_trimmed_logs(world)
+        for node in world.cluster.nodes:
+            hosted = replica(world, node.name)
+            node.node.upkeep.repairs.damaged(hosted, "its log is unreadable", hidden=True, disowned=True)
+        await asyncio.sleep(20)
+        for node in world.cluster.nodes:
+            await node.crash(power_lost=True)
+        world.cluster.start()
+        await world.settle()
+        await world.check_items()
+
+    run(1, story, in_memory=True)
+
+
+def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
+    async def story(world):
+        await with_trimmed_logs(world)
+        node = world.node(follower(world))
+        await node.crash()
+        for name in node.disk.list("data/snapshots"):
+            node.disk.remove(f"data/snapshots/{name}")
+        node.start()
+        assert await world.cluster.until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
+        assert node.node.snapshots.installer.installed == 0
+
+    run(1, story, in_memory=True)
+
+
+def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
+    async def story(world):
+        await with_trimmed_logs(world)
+        node = world.node(follower(world))
+        await asyncio.sleep(stop_files.STEADY_SECONDS)
+        await node.crash()
+        for _ in range(stop_files.UNSTEADY_MAX):
+            node.start()
+            fail_reads(node, ".manifest")
+            assert await world.cluster.until(lambda: node.down, 5)
+        assert stop_files.last_stop(node.disk, "data").trusted
+
+    run(1, story, in_memory=True)
