@@ -291,7 +291,7 @@ class _Regions:
         for storm in self._storms:
             for name in sorted(storm.drained):
                 await storm.stop_draining(name)
-        await self._until(lambda: not any(self._unlike()), ALIKE_SECONDS, step=0.5)
+        await self._until(lambda: not any(self._unlike()) and self._last_writes_arrived(), ALIKE_SECONDS, step=0.5)
         if self._indexed:
             await self._until(self._indexes_are_right, SERVES_AGAIN_SECONDS)
         if self._streamed:
@@ -302,6 +302,12 @@ class _Regions:
         await self._until(lambda: not any(self._unequal()), REPAIRED_SECONDS, step=0.5)
         await self._settled(AT_REST_SECONDS, self.clusters)
         self._ended = asyncio.get_running_loop().time()
+
+    def _last_writes_arrived(self) -> bool:
+        """Regions also hold the same items while an insert and its delete are both on their way."""
+        changes = {name: changes_of(cluster, TABLE) for name, cluster in self._of.items()}
+        last = set(winners(changes).values())
+        return not any(last.difference(*partitions) for partitions in changes.values())
 
     def _moves(self) -> bool:
         """Whether replicas may have to be made anew elsewhere."""
