@@ -91,7 +91,7 @@ def test_a_failed_start_blames_the_disk_only_for_its_own_errors(number, advice):
     with pytest.raises(LogBroken, match=advice):
         run_virtual(
             when_there_is_room(
-                start, lambda: None, SimulatedExecutor(Random(1)), Mock(write_metadata=call), None, "data"
+                start, lambda: None, SimulatedExecutor(Random(1)), Mock(write_metadata=call), SimulatedDisk(), "data"
             )
         )
 
