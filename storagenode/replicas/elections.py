@@ -64,6 +64,7 @@ class ElectionTimers:
         self._led: dict[int, tuple[int, float]] = {}  # by partition: the epoch that is led here, and since when
         self._beats_left = 0  # until the next check of all partitions
         self._rests_until = 0.0
+        self._beat_at = self._previous_beat_at = 0.0
         self._postponed: dict[Callable[[], None], None] = {}
         self._misplaced: deque[HostedReplica] = deque()  # settled leaders whose partitions prefer another
         self._handing: list[HostedReplica] = []
@@ -126,6 +127,7 @@ class ElectionTimers:
     def _check_leaders(self) -> None:
         """Step down without a quorum, hand over if the disk hangs, and move a few leaders to their preferred nodes."""
         now = self._clock.boottime()
+        self._previous_beat_at, self._beat_at = self._beat_at, now
         hangs = self.disk_hangs()
         if self._campaigns.surging and not hangs:
             return
@@ -231,9 +233,12 @@ class ElectionTimers:
         return to if to not in (0, hosted.replica.replica) and self._can_take_over(hosted, to, now) else 0
 
     def _can_take_over(self, hosted: HostedReplica, to: int, now: float) -> bool:
-        """Whether the other replica would serve soon: it votes, answers, and has nearly all of the log."""
+        """Whether the other replica would serve soon: it votes, answers, and has nearly all of the log.
+
+        One missed beat rules it out. A peer's silence starts a scan, which must not hand over to that very peer.
+        """
         replica, beats = hosted.replica, self._peers.leads.get(hosted.nodes.get(to, 0))
-        if beats is None or now - beats.last_answer_at > self._timing.lease:
+        if beats is None or beats.last_answer_at < max(self._previous_beat_at, now - self._timing.lease):
             return False
         if to not in replica.membership.voters or replica.membership.is_log_only(to):
             return False

@@ -1,0 +1,44 @@
+"""Leaders return to their preferred node only while that node answers."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from tests.simulation.harness.replicas import leader, replica
+from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.replicas.elections import SETTLED_SECONDS
+
+
+async def crash(_, node):
+    await node.crash()
+
+
+async def isolate(world, node):
+    for other in world.cluster.nodes:
+        if other is not node:
+            world.cluster.network.cut(node.name, other.name)
+
+
+@pytest.mark.parametrize("silence", [crash, isolate])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, silence):
+    async def story(world):
+        admin = world.cluster.auto_admin
+        admin._settings = replace(admin._settings, leaders="gathered")
+        await world.start()
+        preferred = world.node(leader(world))
+        await preferred.crash()
+        await world.write(10)
+        await asyncio.sleep(SETTLED_SECONDS + 1)
+        hosted = replica(world, leader(world))
+        preferred.start()
+        await world.settle()
+        await asyncio.sleep(1)  # it answers beats, but the next regular scan is not due
+        assert hosted.serving
+        await silence(world, preferred)
+        assert not await world.cluster.until(lambda: not hosted.serving, 3)
+
+    run(seed, story, in_memory=True)
