@@ -248,13 +248,7 @@ class Installer:
             return None
         if manifest.partition != hosted.partition_id:
             return None
-        fits = self._copier.space.request(2 * manifest.size)  # the snapshot, and the store that is made from it
-        if hosted.damage.reason:  # its snapshots may be intact, so only those that are in the way go now
-            for old in self._folder.all(manifest.partition, hosted.replica.replica):
-                if old.position >= manifest.position or not fits:
-                    await self._copier.give_up(old)
-        if not fits:
-            raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
+        await self._make_room(hosted, manifest)
         if manifest.encrypted:
             self._guard.set()
         else:
@@ -265,6 +259,17 @@ class Installer:
             )
         )
         return _Incoming(manifest, encoded, writer)
+
+    async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> None:
+        """A damaged replica's snapshots may be intact, so they go only if that lets the download start."""
+        space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
+        spare = self._folder.all(manifest.partition, hosted.replica.replica) if hosted.damage.reason else []
+        fits = space.request(needed)
+        if not fits and not space.request(needed, freed=sum(old.manifest.size for old in spare)):
+            raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
+        for old in spare:
+            if old.position >= manifest.position or not fits:
+                await self._copier.give_up(old)
 
     async def _take(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""

@@ -84,10 +84,10 @@ class DiskSpace:
         """A write found no space."""
         self._failure, self._failed_until = str(error), self._clock.boottime() + FAILURE_SECONDS
 
-    def request(self, size: int, *, keep_reserve: bool = False) -> bool:
-        """Whether a copy of `size` bytes fits. If it does not, the trash makes way for the next attempt."""
-        reserve = self._settings.disk_reserve_bytes
-        fits = size <= self.free - (reserve if keep_reserve else min(reserve, self.free // 2))
+    def request(self, size: int, *, keep_reserve: bool = False, freed: int = 0) -> bool:
+        """Whether `size` bytes fit once `freed` are deleted. If not, the trash makes way for the next attempt."""
+        reserve, free = self._settings.disk_reserve_bytes, self.free + freed
+        fits = size <= free - (reserve if keep_reserve else min(reserve, free // 2))
         if not fits:
             self._requested = max(self._requested, size)
         return fits

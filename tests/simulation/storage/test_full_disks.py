@@ -18,7 +18,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 RESERVE = 128 << 10
@@ -444,3 +444,34 @@ async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made)
         return sum(hosted.serving for member in others for hosted in member.hosted_all())
 
     assert await made.cluster.until(lambda: led_elsewhere() == 900, 3, step=0.1)
+
+
+async def damaged_with_room_for(made, snapshots):
+    """A follower that needs a peer's snapshot, and its own older one. Its free space would hold so many of them."""
+    await made.write(400, keys=200)
+    await made.rest()
+    await made.write(1)
+    await made.settle()
+    member = made.node(follower(made))
+    (hosted,) = member.hosted_all()
+    own = member.node.snapshots.installer._folder.newest(hosted.partition_id, hosted.replica.replica)
+    member.disk.fill(RESERVE + int(snapshots * own.manifest.size))
+    await asyncio.sleep(1)
+    member.process.call(lambda: hosted.events.damaged(hosted, "its sum differs", hidden=True, disowned=True))
+    assert await made.cluster.until(lambda: hosted.damage.reason, 1, step=0.0001)
+    return member, hosted, own
+
+
+@simulated()
+async def test_a_repair_keeps_its_snapshot_if_the_download_would_not_fit_without_it_either(made):
+    member, hosted, own = await damaged_with_room_for(made, 0.5)
+    assert not await made.cluster.until(lambda: f"{own.name}.data" not in member.disk.list("data/snapshots"), 20)
+    assert hosted.damage.reason
+    await free(made)
+    assert await made.cluster.until(lambda: not hosted.damage.reason, 30)
+
+
+@simulated()
+async def test_a_repair_that_needs_the_space_of_its_snapshot_succeeds_at_the_first_attempt(made):
+    _, hosted, _ = await damaged_with_room_for(made, 1.7)
+    assert await made.cluster.until(lambda: not hosted.damage.reason, RETRY_SECONDS)
