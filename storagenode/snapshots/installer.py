@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -66,6 +67,7 @@ class Installer:
         self._cluster_id = parts.settings.cluster_id
         self._node = parts.identity.node
         self._folder = parts.folder
+        self._replicas = parts.replicas
         self._plain = parts.plain
         self._guard = parts.guard
         self._copier = copier
@@ -261,15 +263,23 @@ class Installer:
         return _Incoming(manifest, encoded, writer)
 
     async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> None:
-        """A damaged replica's snapshots may be intact, so they go only if that lets the download start."""
+        """Snapshots of damaged replicas may be intact, so they go only if that lets the download start."""
         space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
-        spare = self._folder.all(manifest.partition, hosted.replica.replica) if hosted.damage.reason else []
+        own = self._spare([hosted])
+        doomed = [old for old in own if old.position >= manifest.position]
         fits = space.request(needed)
-        if not fits and not space.request(needed, freed=sum(old.manifest.size for old in spare)):
+        if not fits:  # each of the other repairs deletes its own
+            helps = space.request(needed, freed=sum(old.manifest.size for old in self._spare(self._replicas)))
+            doomed = own if helps else []
+            fits = space.request(needed, freed=sum(old.manifest.size for old in doomed))
+        for old in doomed:
+            await self._copier.give_up(old)
+        if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
-        for old in spare:
-            if old.position >= manifest.position or not fits:
-                await self._copier.give_up(old)
+
+    def _spare(self, replicas: Iterable[HostedReplica]) -> list[Snapshot]:
+        damaged = (hosted for hosted in replicas if hosted.damage.reason)
+        return [old for hosted in damaged for old in self._folder.all(hosted.partition_id, hosted.replica.replica)]
 
     async def _take(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""

@@ -37,6 +37,8 @@ def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, 
         preferred.start()
         await world.settle()
         await asyncio.sleep(1)  # it answers beats, but the next regular scan is not due
+        node = world.node(leader(world))
+        assert node.node.elections._successor(hosted, node.clock.boottime())
         assert hosted.serving
         await silence(world, preferred)
         assert not await world.cluster.until(lambda: not hosted.serving, 3)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from functools import wraps
+from functools import partial, wraps
 from inspect import signature
 from unittest.mock import patch
 
@@ -447,31 +447,44 @@ async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made)
 
 
 async def damaged_with_room_for(made, snapshots):
-    """A follower that needs a peer's snapshot, and its own older one. Its free space would hold so many of them."""
+    """A node whose replicas need newer snapshots than their own, with space for so many. Also their snapshot files."""
     await made.write(400, keys=200)
     await made.rest()
-    await made.write(1)
+    member = made.cluster.nodes[-1]
+    await member.crash()
+    await made.write(400, keys=200)
+    await made.rest()
+    member.start()
     await made.settle()
-    member = made.node(follower(made))
-    (hosted,) = member.hosted_all()
-    own = member.node.snapshots.installer._folder.newest(hosted.partition_id, hosted.replica.replica)
-    member.disk.fill(RESERVE + int(snapshots * own.manifest.size))
+    await made.write(8)
+    await made.settle()
+    for peer in made.cluster.nodes[:-1]:
+        for hosted in peer.hosted_all():
+            peer.node.snapshots.keeper.want(hosted)
+    await made.rest()
+    own = {f"data/snapshots/{name}" for name in member.disk.list("data/snapshots") if name.endswith(".data")}
+    member.disk.fill(RESERVE + int(snapshots * max(map(member.disk.size_of, own))))
     await asyncio.sleep(1)
-    member.process.call(lambda: hosted.events.damaged(hosted, "its sum differs", hidden=True, disowned=True))
-    assert await made.cluster.until(lambda: hosted.damage.reason, 1, step=0.0001)
-    return member, hosted, own
+    for hosted in member.hosted_all():
+        member.process.call(partial(hosted.events.damaged, hosted, "its sum differs", hidden=True, disowned=True))
+    return member, own
 
 
 @simulated()
 async def test_a_repair_keeps_its_snapshot_if_the_download_would_not_fit_without_it_either(made):
-    member, hosted, own = await damaged_with_room_for(made, 0.5)
-    assert not await made.cluster.until(lambda: f"{own.name}.data" not in member.disk.list("data/snapshots"), 20)
-    assert hosted.damage.reason
+    member, (own,) = await damaged_with_room_for(made, 0.5)
+    assert not await made.cluster.until(lambda: not member.disk.exists(own), 20)
     await free(made)
-    assert await made.cluster.until(lambda: not hosted.damage.reason, 30)
+    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
 @simulated()
 async def test_a_repair_that_needs_the_space_of_its_snapshot_succeeds_at_the_first_attempt(made):
-    _, hosted, _ = await damaged_with_room_for(made, 1.7)
-    assert await made.cluster.until(lambda: not hosted.damage.reason, RETRY_SECONDS)
+    member, _ = await damaged_with_room_for(made, 1.2)
+    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, RETRY_SECONDS)
+
+
+@simulated(partitions=2)
+async def test_damaged_replicas_make_room_for_each_other(made):
+    member, _ = await damaged_with_room_for(made, 0.5)
+    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
