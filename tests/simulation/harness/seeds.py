@@ -24,7 +24,7 @@ under test, or of the faults, makes another run of the same seed."""
 REGIONS_FAILED: Final = (6, 37)
 """The same for `make sim ARGS="--scenario regions"`."""
 
-STRONG_FAILED: Final = (75, 188, 213)
+STRONG_FAILED: Final = (75, 188, 213, 910130)
 """The same for `--scenario strong`."""
 
 SPLITS_FAILED: Final = (810011,)

@@ -114,6 +114,7 @@ class _Strong:
         self._violations: list[str] = []
         self._events: Counter[str] = Counter()
         self._written: set[Any] = set()
+        self._agreed_to_dissolve: set[str] = set()
         self._ended, self._stayed_strong = 0.0, False
         self.journal = checks.AgreedJournal()
         self._network = RegionsNetwork(Random(f"{seed}/network"), Trace())
@@ -276,7 +277,9 @@ class _Strong:
         body["ReplicaUpdates"] = [{action: {"RegionName": each}} for each in self._replicas if each != region]
         body |= {"GlobalTableWitnessUpdates": [{action: {"RegionName": REGIONS[2]}}]} if self._plan.witness else {}
         body |= {"MultiRegionConsistency": "STRONG"} if action == "Create" else {}
-        await self._clients[region][0].call("UpdateTable", body)
+        reply = await self._clients[region][0].call("UpdateTable", body)
+        if action == "Delete" and reply is not None and not reply.error:
+            self._agreed_to_dissolve.add(region)
 
     async def _lose_a_region(self) -> None:
         """7: requests succeed with one region and one node of each other region down."""
@@ -369,6 +372,7 @@ class _Strong:
         ]
         healthy = [cluster for name, cluster in self._of.items() if name != self.between.lost]
         is_asked = any(each.journal.state == "ENDING" for cluster in healthy for each in owned_journals(cluster))
+        is_asked |= bool(self._agreed_to_dissolve - {self.between.lost})  # the reply can precede the nodes' catalogs
         return self._states() == [None] or (
             len(self._holders()) == len(self._replicas) and set(states) == {"ACTIVE"} and not is_asked
         )
