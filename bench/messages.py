@@ -9,8 +9,8 @@ import asyncio
 import subprocess
 import sys
 import time
+from importlib.metadata import version
 
-import grpc
 import uvloop
 
 from bench.harness.server import cpu_seconds
@@ -49,7 +49,7 @@ async def measure(address: str, pid: int, *, local: bool) -> None:
     await exchange(MESSAGES)
     figures = (time.monotonic() - began, time.process_time() - cpu, cpu_seconds([pid]) - server)
     there_and_back, client, other = (round(1e6 * seconds / MESSAGES) for seconds in figures)
-    how = "a local socket" if local else f"grpcio {grpc.__version__}"
+    how = "a local socket" if local else f"grpcio {version('grpcio')}"
     print(f"{how}: {there_and_back} µs there and back; CPU {client} µs here, {other} µs there")
     await transport.close()
 

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 # Silence gRPC's core on stderr; this module reports those failures as errors.
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+# The older poller saves a thread switch for each message: docs/developing/decisions/0018-grpc-version.md
+os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_poller_for_python,-event_engine_fork")
 
 import grpc
 from grpc import aio

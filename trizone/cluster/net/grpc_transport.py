@@ -15,7 +15,7 @@ from weakref import WeakSet
 
 from trizone.cluster.net.grpc_security import CallerCredentials, Gate, Security, secure_channel, server_credentials  # isort: split
 
-# Imported first: it must silence gRPC's core before that is loaded.
+# Imported first: it must configure gRPC's core before that is loaded.
 import grpc
 from grpc import aio
 
