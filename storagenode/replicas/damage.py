@@ -20,6 +20,13 @@ class Damage(NamedTuple):
     """The position that a peer's snapshot must cover, because the local log is damaged there."""
     unreadable: bool = False
     """The only problem is a read error on the log. The replica recovers fully if the disk does."""
+    snapshot_corrupt: bool = False
+    """A repair has read the local snapshot and found it damaged."""
+
+    @property
+    def snapshot_useless(self) -> bool:
+        """Whether no repair will use the local snapshot. Log damage does not count, as a restart may read the log."""
+        return self.snapshot_corrupt or (self.disowned and not self.covers)
 
     @property
     def refuses(self) -> bool:

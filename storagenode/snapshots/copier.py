@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -118,10 +118,10 @@ class SnapshotCopier:
         self.last_taken_at = self._clock.boottime()
         return newest
 
-    async def give_up(self, snapshot: Snapshot) -> None:
-        """Delete a damaged snapshot."""
+    async def give_up(self, snapshot: Snapshot, still_damaged: Callable[[], bool] = lambda: True) -> None:
+        """Delete a snapshot because it or its replica is damaged. A repair may finish while this waits for `bulk`."""
         async with self.bulk:
-            if snapshot in self._folder.all(snapshot.partition, snapshot.replica):
+            if still_damaged() and snapshot in self._folder.all(snapshot.partition, snapshot.replica):
                 await self._executor.run(partial(self._folder.remove, snapshot))
 
     async def _write(self, hosted: HostedReplica, copy: StoreCopy) -> Manifest:

@@ -248,9 +248,8 @@ class Installer:
         manifest, wanted = decode_manifest(encoded), hosted.replica.wanted_snapshot
         if manifest is None or wanted is None or manifest.position < wanted:
             return None
-        if manifest.partition != hosted.partition_id:
+        if manifest.partition != hosted.partition_id or not await self._make_room(hosted, manifest):
             return None
-        await self._make_room(hosted, manifest)
         if manifest.encrypted:
             self._guard.set()
         else:
@@ -262,20 +261,26 @@ class Installer:
         )
         return _Incoming(manifest, encoded, writer)
 
-    async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> None:
-        """Snapshots of damaged replicas may be intact, so they go only if that lets the download start."""
+    async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> bool:
+        """Delete a damaged replica's snapshots that are in the way. False if it was repaired meanwhile.
+
+        Those that may be intact go for space only if that lets the download start. Raises OSError if space lacks.
+        """
         space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
         own = self._spare([hosted])
         doomed = [old for old in own if old.position >= manifest.position]
         fits = space.request(needed)
         if not fits:  # each of the other repairs deletes its own
             helps = space.request(needed, freed=sum(old.manifest.size for old in self._spare(self._replicas)))
-            doomed = own if helps else []
+            doomed = own if helps or hosted.damage.snapshot_useless else []
             fits = space.request(needed, freed=sum(old.manifest.size for old in doomed))
         for old in doomed:
-            await self._copier.give_up(old)
+            await self._copier.give_up(old, still_damaged=lambda: bool(hosted.damage.reason))
+        if doomed and not hosted.damage.reason:
+            return False
         if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
+        return True
 
     def _spare(self, replicas: Iterable[HostedReplica]) -> list[Snapshot]:
         damaged = (hosted for hosted in replicas if hosted.damage.reason)

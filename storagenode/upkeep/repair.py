@@ -181,6 +181,8 @@ class Repairs:
                 return restoration, store.applied().position
         except (SnapshotCorrupt, RowsDamaged) as error:
             _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
+            if hosted.damage.reason:
+                hosted.damage = hosted.damage._replace(snapshot_corrupt=True)
         except (OSError, StoreError) as error:
             if is_out_of_space(error):
                 raise

@@ -16,9 +16,11 @@ from tests.simulation.harness.charged_stores import ChargedStores
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
+from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
+from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 RESERVE = 128 << 10
@@ -446,7 +448,32 @@ async def test_more_leaders_than_one_window_of_elections_leave_a_full_disk(made)
     assert await made.cluster.until(lambda: led_elsewhere() == 900, 3, step=0.1)
 
 
-async def damaged_with_room_for(made, snapshots):
+def corrupt_log(member, hosted):
+    member.node.upkeep.repairs.log_damaged(hosted, LogCorrupt(1, 0, "a wrong checksum"))
+
+
+def diverge(_, hosted):
+    hosted.events.damaged(hosted, "its sum differs", hidden=True, disowned=True)
+
+
+def corrupt_store_and_snapshot(member, hosted):
+    member.disk.flip_bit(snapshot_file(member, hosted), 0)
+    hosted.events.damaged(hosted, "a row is lost", hidden=True)
+
+
+def damage_store_and_fail_snapshot_reads(member, hosted):
+    """The snapshot stays intact."""
+    failing = ("read", snapshot_file(member, hosted))
+    member.disk.fault = lambda *access: OSError(errno.EIO, "the disk fails") if access == failing else None
+    hosted.events.damaged(hosted, "a row is lost", hidden=True)
+
+
+def snapshot_file(member, hosted):
+    snapshot = member.node.snapshots.installer._folder.newest(hosted.partition_id, hosted.replica.replica)
+    return f"data/snapshots/{snapshot.name}.data"
+
+
+async def damaged_with_room_for(made, snapshots, damage=damage_store_and_fail_snapshot_reads):
     """A node whose replicas need newer snapshots than their own, with space for so many. Also their snapshot files."""
     await made.write(400, keys=200)
     await made.rest()
@@ -466,13 +493,14 @@ async def damaged_with_room_for(made, snapshots):
     member.disk.fill(RESERVE + int(snapshots * max(map(member.disk.size_of, own))))
     await asyncio.sleep(1)
     for hosted in member.hosted_all():
-        member.process.call(partial(hosted.events.damaged, hosted, "its sum differs", hidden=True, disowned=True))
+        member.process.call(partial(damage, member, hosted))
     return member, own
 
 
+@pytest.mark.parametrize("damage", [corrupt_log, damage_store_and_fail_snapshot_reads])
 @simulated()
-async def test_a_repair_keeps_its_snapshot_if_the_download_would_not_fit_without_it_either(made):
-    member, (own,) = await damaged_with_room_for(made, 0.5)
+async def test_a_repair_keeps_its_snapshot_if_the_download_would_not_fit_without_it_either(made, damage):
+    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
     assert not await made.cluster.until(lambda: not member.disk.exists(own), 20)
     await free(made)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
@@ -488,3 +516,32 @@ async def test_a_repair_that_needs_the_space_of_its_snapshot_succeeds_at_the_fir
 async def test_damaged_replicas_make_room_for_each_other(made):
     member, _ = await damaged_with_room_for(made, 0.5)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
+
+
+@pytest.mark.parametrize("damage", [diverge, corrupt_store_and_snapshot])
+@simulated()
+async def test_a_repair_that_lacks_space_frees_its_useless_snapshot_for_other_replicas(made, damage):
+    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
+    assert await made.cluster.until(lambda: not member.disk.exists(own), 20)
+    assert not member.node.upkeep.repairs.repaired
+    await free(made)
+    assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
+
+
+@simulated()
+async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_snapshot(made):
+    await made.write(400, keys=200)
+    await made.rest()
+    member = made.node(follower(made))
+    (hosted,) = member.hosted_all()
+    installer, own = member.node.snapshots.installer, snapshot_file(member, hosted)
+    offered = installer._folder.newest(hosted.partition_id, hosted.replica.replica).manifest
+    member.process.call(partial(hosted.events.damaged, hosted, "a row is lost", hidden=True))
+    assert await made.cluster.until(installer._copier.bulk.locked, 1, step=0.0001)
+    assert hosted.damage.reason
+    hosted.replica.snapshots.want_state(offered.position)
+    download = await installer._begin(hosted, encode_manifest(offered), None)
+    hosted.replica.snapshots.want_no_state()
+    assert not hosted.damage.reason
+    assert member.disk.exists(own)
+    assert download is None
