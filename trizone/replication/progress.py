@@ -7,7 +7,7 @@ The peer is in one of three states, each entered by one `become_` method:
 - installing: it rejected the lowest Append, so it needs a snapshot, and receives nothing until the next probe.
 
 Invariants:
-- match < next; up to `match` the peer's log is durable and equal to the leader's;
+- match < next; up to `match` the peer's log is durable and equal to the leader's, unless its disk is damaged;
 - while `fetching` is set, entries from that position on are being read from the node's log for this peer.
 """
 
@@ -57,7 +57,12 @@ class Progress:
 
         A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer's
         reply to the lowest Append corrects it.
+
+        A peer that rejects a probe below `match` has lost what it acknowledged: damage in a log's last frame looks like
+        an unfinished write. Lowering `match` is safe, because the commit position never falls.
         """
+        if self.state == "probing" and self.asked:
+            self.match = min(self.match, agreed)
         position = max(self.match, min(self.next - 1, agreed)) + 1
         if self.lowest:
             self._become_installing(position)

@@ -140,7 +140,7 @@ def test_log_asserts_its_order(bad: list[Entry]) -> None:
         log.append(bad)
 
 
-def test_progress_never_falls_behind_its_match() -> None:
+def test_progress_keeps_its_match_after_a_late_refusal() -> None:
     """A late refusal may ask for less than is known to match; it does not get it."""
     progress = Progress(next=11)
     progress.sent(14)
@@ -149,6 +149,13 @@ def test_progress_never_falls_behind_its_match() -> None:
     assert (progress.match, progress.next, progress.state) == (14, 15, "probing")
     assert not progress.accepted(12)
     assert (progress.match, progress.next, progress.state) == (14, 15, "replicating")
+
+
+def test_progress_lowers_its_match_when_the_peer_refuses_a_probe_there() -> None:
+    progress = Progress(next=15, match=14)
+    progress.sent(20)
+    progress.refused(12)
+    assert (progress.match, progress.next, progress.state) == (12, 13, "probing")
 
 
 def test_progress_installs_after_the_lowest_probe_is_refused() -> None:
