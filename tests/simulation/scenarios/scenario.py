@@ -194,7 +194,9 @@ class Scenario(ABC):
 
         def has_converged() -> bool:
             nonlocal only_moves_left
-            moves.update(each.id for each in topology_of(cluster).partitions.values() if each.leaving and each.parent)
+            partitions = topology_of(cluster).partitions.values()
+            if any(each.parent for each in partitions):  # balancing may also move a partition that did not split
+                moves.update(each.id for each in partitions if each.leaving)
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 
