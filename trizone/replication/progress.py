@@ -58,7 +58,7 @@ class Progress:
         A peer that rejects the lowest Append needs a snapshot. If a delayed rejection wrongly suggests this, the peer's
         reply to the lowest Append corrects it.
 
-        A peer that rejects a probe below `match` has lost what it acknowledged: damage in a log's last frame looks like
+        A peer that rejects a probe may have lost what it acknowledged: damage in a log's last frame looks like
         an unfinished write. Lowering `match` is safe, because the commit position never falls.
         """
         if self.state == "probing" and self.asked:

@@ -8,6 +8,7 @@ import pytest
 from tests.simulation.faults.journals import order_detach, owned_journals
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TABLE, WEST, run
 from trizone.dynamo.errors import OUTCOME_UNKNOWN
+from trizone.replication.messages import AppendReply
 from trizone.replicator.membership import LOST_SECONDS
 from trizone.replicator.strong.host import SIZE_SECONDS
 from trizone.replicator.strong.journal import HELD_BACK_SECONDS
@@ -217,5 +218,24 @@ def test_a_detached_region_that_adds_and_removes_a_lost_one_does_not_delete_its_
         await regions.start()
         await regions.until(lambda: not regions.topology(EAST).tombstones, 90)
         assert await ids(regions, WEST) == "a"
+
+    run(story, *REGIONS)
+
+
+def test_a_region_catches_up_after_late_rejections_that_point_before_the_trimmed_journal():
+    async def story(regions):
+        await make_strong(regions, WEST, SOUTH)
+        assert not await put(regions, EAST, "a")
+        voter = owned_journals(regions.clusters[EAST])[0].open.voter
+        core = voter.core
+        await regions.until(lambda: core.first_position > 1)
+        peer = core.leading.peers[0]
+        with patch.object(JournalVoter, "_send"):  # the probes are lost
+            for _ in range(3):
+                voter._acknowledged(AppendReply(peer, core.replica, core.epoch, False, 0), voter._clock.boottime())
+        assert core.sending.installing_peers == (peer,)
+        assert not await put(regions, EAST, "b")
+        await regions.until(lambda: core.match_of(peer) == core.last_position)
+        assert [await ids(regions, region) for region in REGIONS] == ["ab"] * 3
 
     run(story, *REGIONS)

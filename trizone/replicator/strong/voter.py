@@ -314,6 +314,8 @@ class JournalVoter:
             follower.unacknowledged.clear()
             self.core.sending.lane_broken(peer)
             self._replicate(peer)
+        if self.core.sending.has_waiting_peers:  # late rejections can suggest a snapshot, which journals do not have
+            self._perform(self.core.sending.ask_installing())
 
     # --- as a follower ---
 
