@@ -24,7 +24,7 @@ under test, or of the faults, makes another run of the same seed."""
 REGIONS_FAILED: Final = (6, 37)
 """The same for `make sim ARGS="--scenario regions"`."""
 
-STRONG_FAILED: Final = (75, 188, 213, 910130)
+STRONG_FAILED: Final = (75, 188, 213, 910130, 920062)
 """The same for `--scenario strong`."""
 
 SPLITS_FAILED: Final = (810011,)
@@ -36,7 +36,7 @@ TRIGGERS_FAILED: Final = ()
 VECTORS_FAILED: Final = (820043,)
 """The same for `--scenario vectors`."""
 
-ENCRYPTION_FAILED: Final = (820077, 840079)
+ENCRYPTION_FAILED: Final = (820077, 840079, 920134)
 """The same for `--scenario encryption`."""
 
 OVERLOAD_FAILED: Final = (860156,)

@@ -28,6 +28,7 @@ from tests.simulation.harness.shape import REPLACE_SECONDS, Shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.catalog.topology import MembershipChange
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0
@@ -195,16 +196,19 @@ class Scenario(ABC):
         def has_converged() -> bool:
             nonlocal only_moves_left
             partitions = topology_of(cluster).partitions.values()
-            if any(each.parent for each in partitions):  # balancing may also move a partition that did not split
-                moves.update(each.id for each in partitions if each.leaving)
+            has_split = any(each.parent for each in partitions)
+            for each in partitions:
+                if each.leaving and (each.parent or (has_split and each.change is MembershipChange.BALANCE)):
+                    moves.add(each.id)
             only_moves_left |= bool(moves) and all_served(cluster) and converged(cluster, except_for=moves)
             return converged(cluster)
 
         if await cluster.until(has_converged, seconds):
             return
         if not only_moves_left or not await cluster.until(has_converged, MOVED_SECONDS - seconds):
+            waited = MOVED_SECONDS if only_moves_left else seconds
             raise Failed(
-                f"{seconds:g} s after healing not every partition serves with equal replicas:\n{describe(cluster)}"
+                f"{waited:g} s after healing not every partition serves with equal replicas:\n{describe(cluster)}"
             )
 
 
