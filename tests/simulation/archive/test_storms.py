@@ -115,7 +115,7 @@ def _patched(patches):
 
 
 @pytest.mark.parametrize(
-    "seed", [3, 20, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 41) if seed != 20)]
+    "seed", [3, 20, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (*range(4, 41), 940158) if seed != 20)]
 )
 def test_each_copy_of_a_cluster_restores_its_own_history(seed):
     outcome = run_copies(seed)

@@ -127,6 +127,10 @@ class ClusterCopy:
             status = self.cluster.auto_admin.service.archive.status()
             raise Failed(f"{self.name} does not {what}: {status and status.problems}")
 
+    async def elected(self):
+        """Routers and nodes can serve before auto-admin has a leader. Until then `topology` is empty."""
+        await self.until(lambda: self.cluster.auto_admin.service.serving, "elect a leader")
+
     async def call(self, operation, accepted=(), **body):
         """The response. An archive that is away may refuse a backup for a while."""
         for _ in range(10):
@@ -184,6 +188,7 @@ class ClusterCopy:
         await self.call("CreateBackup", TableName=name, BackupName="scratch")
 
     async def split(self):
+        await self.elected()
         partition = self.random.choice(self.topology.partitions_of(self.topology.table_named(TABLE).id))
         await order_split(self.cluster, f"split-{next(self.world.numbers)}", partition.table, partition.id, b"")
         await asyncio.sleep(0.5)
@@ -194,7 +199,7 @@ class ClusterCopy:
             await self.cluster.auto_admin.crash()
             meanwhile()
             self.cluster.start()
-            await self.until(lambda: self.cluster.auto_admin.service.serving, "elect a leader")
+            await self.elected()
             if not pause:
                 break
             await asyncio.sleep(pause)
@@ -202,6 +207,7 @@ class ClusterCopy:
 
     async def lose_catalog(self):
         await asyncio.sleep(0.3)
+        await self.elected()
         tables = len(self.topology.tables)
         for admin in self.cluster.auto_admins:
             await admin.crash()
@@ -226,6 +232,7 @@ class ClusterCopy:
             elif keys:
                 del objects[max(keys)]
 
+        await self.elected()
         prefix = TableFolder(None, self.root.name, self.topology.table_named(TABLE).id).manifests
         self.world.is_spoilt = True
         await self.note_moment()
