@@ -6,6 +6,7 @@ import contextlib
 import errno
 import random
 import socket
+from collections.abc import Iterator
 
 from trizone.cluster.system.sockets import hold_port, probe_port, reserve_port
 from trizone.errors import CommandError
@@ -69,7 +70,8 @@ def _reserve(port: int) -> bool:
     return True
 
 
-def hold(port: int, host: str = HOST) -> socket.socket:
+@contextlib.contextmanager
+def hold(port: int, host: str = HOST) -> Iterator[socket.socket]:
     """A socket that keeps `port` (0: any free one) for processes of this user that set SO_REUSEPORT.
 
     It never listens, and only reserves the port while a router restarts. Raises CommandError if the port is
@@ -78,11 +80,13 @@ def hold(port: int, host: str = HOST) -> socket.socket:
     if port > 65_535:
         raise CommandError(f"There is no port {port}; name a lower one with --port.")
     address = resolve(host)
-    try:
-        probe_port(address, port)  # the holder alone would share the port with another cluster of this user
-        return hold_port(address, port, shared=True)
-    except OSError as error:
-        raise CommandError(_explain(error, host, port)) from None
+    with contextlib.ExitStack() as stack:
+        try:
+            probe_port(address, port)  # binding alone misses some conflicts with a socket on all addresses
+            holder = stack.enter_context(hold_port(address, port, shared=True))
+        except OSError as error:
+            raise CommandError(_explain(error, host, port)) from None
+        yield holder
 
 
 def _explain(error: OSError, host: str, port: int) -> str:

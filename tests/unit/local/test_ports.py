@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from trizone.cluster.system.sockets import hold_port
 from trizone.errors import CommandError
 from trizone.local import ports
 
@@ -32,13 +33,38 @@ def test_a_port_that_someone_took_is_replaced() -> None:
     assert chosen["a"] != known["a"]
 
 
-def test_a_held_port_is_closed_to_strangers_and_open_to_routers() -> None:
-    with ports.hold(0) as holder:
+def port_in_time_wait() -> int:
+    with socket.create_server((ports.HOST, 0)) as server, socket.create_connection(server.getsockname()) as client:
+        server.accept()[0].close()  # the end that closes first keeps the state
+        assert client.recv(1) == b""
+        return server.getsockname()[1]
+
+
+@pytest.mark.parametrize("used_before", [False, True])
+def test_a_held_port_is_closed_to_other_servers_and_open_to_routers(used_before) -> None:
+    with ports.hold(port_in_time_wait() if used_before else 0) as holder:
         port = holder.getsockname()[1]
         assert not ports.is_free(port)
-        with pytest.raises(CommandError, match="taken"):
-            ports.hold(port)
+        with pytest.raises(CommandError, match="taken"), ports.hold(port):
+            pass
         with socket.create_server((ports.HOST, port), reuse_port=True), socket.create_connection((ports.HOST, port)):
+            pass
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_the_port_of_a_running_server_is_refused(shared):
+    with socket.create_server((ports.HOST, 0), reuse_port=shared) as server:
+        port = server.getsockname()[1]
+        with pytest.raises(CommandError, match="taken"), ports.hold(port):
+            pass
+
+
+@pytest.mark.parametrize("shared", [False, True], ids=["Cluster", "up"])
+def test_the_port_of_a_cluster_that_starts_at_the_same_moment_is_refused(shared, monkeypatch):
+    monkeypatch.setattr(ports, "probe_port", lambda *_: None)  # both have found it free
+    with hold_port(ports.HOST, 0, shared=shared) as holder:
+        port = holder.getsockname()[1]
+        with pytest.raises(CommandError, match="taken"), ports.hold(port):
             pass
 
 

@@ -73,14 +73,26 @@ def probe_port(host: str, port: int) -> None:
         _bound(_LOOPBACK if host == _ALL_ADDRESSES else _ALL_ADDRESSES, port, socket.SO_REUSEADDR).close()
 
 
-def hold_port(host: str, port: int, *, shared: bool) -> socket.socket:
+@contextmanager
+def hold_port(host: str, port: int, *, shared: bool) -> Iterator[socket.socket]:
     """A socket that keeps a TCP port (0: any) for listeners, which set SO_REUSEPORT if `shared`. Raises OSError.
 
     On BSD an idle TCP socket would block the listeners or swallow their connections. The UDP port of the same number
     stands in for it there, which keeps other clusters away, but not other programs.
     """
-    if _ignores_idle_sockets():
-        return _bound(host, port, socket.SO_REUSEPORT if shared else socket.SO_REUSEADDR)
+    if not _ignores_idle_sockets():
+        with _udp_stand_in(host, port) as held:
+            yield held
+        return
+    # SO_REUSEADDR ignores connections in TIME_WAIT, but other holders too. The name keeps those apart.
+    with _bound(host, port, socket.SO_REUSEADDR) as held, listening(f"trizone-port-{host}-{held.getsockname()[1]}"):
+        if shared:
+            held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)  # or any server could listen there
+        yield held
+
+
+def _udp_stand_in(host: str, port: int) -> socket.socket:
     while True:
         with _bound(host, port, socket.SO_REUSEADDR) as free:
             try:

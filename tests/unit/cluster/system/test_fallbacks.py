@@ -78,6 +78,6 @@ def test_on_macos_only_the_startup_volume_has_a_lasting_mount_id(tmp_path, monke
 def test_on_bsd_a_held_port_leaves_tcp_to_the_listener_and_keeps_other_clusters_away(monkeypatch):
     monkeypatch.setattr(sockets, "_ignores_idle_sockets", lambda: False)
     with sockets.hold_port("127.0.0.1", 0, shared=True) as held, socket.socket() as listener:
-        with pytest.raises(OSError, match="in use"):
-            sockets.hold_port(*held.getsockname(), shared=True)
+        with pytest.raises(OSError, match="in use"), sockets.hold_port(*held.getsockname(), shared=True):
+            pass
         listener.bind(held.getsockname())
