@@ -44,6 +44,8 @@ def run_service(service: str, kind: type[S], main: Main[S], argv: Sequence[str] 
     parser = argparse.ArgumentParser(prog=service)
     parser.add_argument("--config", metavar="FILE", action="append", default=[], help=CONFIG_HELP)
     paths = parser.parse_args(argv).config
+    # After any use of TLS, gRPC delays the exit by up to 2 s until its objects are freed. Python never frees them all.
+    os.environ["grpc.openssl_cleanup_timeout"] = "0"  # noqa: SIM112
     try:
         settings = read_settings(kind, paths, os.environ)
         configure_logging(settings.log_format, settings.log_level, service)

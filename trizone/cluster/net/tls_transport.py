@@ -7,8 +7,10 @@ then report nothing as unsent. A client that reads slowly would hold memory that
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections import deque
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any, Final
 
 PART_BYTES: Final = 64 << 10
@@ -54,8 +56,21 @@ class PacedTlsTransport:
                 parts.appendleft(part[PART_BYTES:])
             self._size -= min(len(part), PART_BYTES)
             transport.write(part[:PART_BYTES])
-        if self._closing and not parts:
-            transport.close()
+        if self._closing and not parts and not transport.is_closing():
+            if transport.get_write_buffer_size():
+                transport.set_write_buffer_limits(1, 0)  # resumes the protocol when the buffer is empty
+            else:
+                self._close_without_reply()
+
+    def _close_without_reply(self) -> None:
+        """End the input too, or the transport would wait for a close_notify, which no idle client sends.
+
+        RFC 8446, section 6.1, allows that. Unlike `abort`, it still sends what the socket's transport has buffered.
+        """
+        if connection := self._transport.get_extra_info("socket"):  # None just after a failed write
+            with suppress(OSError), connection.dup() as copy:  # uvloop's own has no `shutdown`
+                copy.shutdown(socket.SHUT_RD)
+        self._transport.close()
 
     def get_write_buffer_size(self) -> int:
         """The bytes that have not left."""
