@@ -52,7 +52,12 @@ def _seed(request: pytest.FixtureRequest) -> Path | None:
     marker = request.node.get_closest_marker(SEED)
     if marker and len(given := [*marker.args, *marker.kwargs.values()]) != 1:
         raise pytest.UsageError(f"The marker {SEED} takes one folder.")
-    folder = given[0] if marker else request.getfixturevalue(SEED)
+    try:
+        folder = given[0] if marker else request.getfixturevalue(SEED)
+    except pytest.FixtureLookupError as error:
+        if error.argname != SEED:
+            raise
+        return None  # the plugin is not loaded, and the test imports only the fixtures that it uses
     return request.config.rootpath / folder if folder else None
 
 
