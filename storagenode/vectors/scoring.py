@@ -63,13 +63,13 @@ def _score(
     passing: NDArray[np.bool_],
     dots: NDArray[np.float32],
 ) -> None:
-    """Narrow `passing` and fill `dots`. Unlike a matrix product, `vecdot` never uses further threads."""
+    """Narrow `passing` and fill `dots`. Each row is multiplied alone: a whole matrix would use further threads."""
     for column, value in filters.items():
         passing &= view.hashes[:, column] == value
     if filters and np.count_nonzero(passing) < SELECTIVE * len(passing):
-        dots[passing] = np.vecdot(view.vectors[passing], query)
+        dots[passing] = np.matmul(view.vectors[passing, None], query)[:, 0]
     else:
-        np.vecdot(view.vectors, query, out=dots)
+        np.matmul(view.vectors[:, None], query, out=dots[:, None])
 
 
 def _bounds(
