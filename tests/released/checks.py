@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[2]
 
 def run(script, *arguments):
     """The output of a check that succeeded."""
-    result = subprocess.run([sys.executable, script, *arguments], capture_output=True, text=True)
+    result = subprocess.run([sys.executable, script, *arguments], cwd=ROOT, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 

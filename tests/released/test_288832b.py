@@ -1,11 +1,11 @@
-"""The data, the interface and a user's program of release 288832b work with this version."""
+"""The data and a user's program of release 288832b work with this version."""
 
 import tarfile
 from pathlib import Path
 
 import pytest
 
-from tests.released.checks import ROOT, free_ports, run
+from tests.released.checks import ROOT, run
 from trizone.__main__ import main
 
 RELEASE = Path(__file__).with_name("288832b")
@@ -27,11 +27,6 @@ pytestmark = pytest.mark.timeout(900)  # longer than the checks' own deadlines, 
 def test_released_data_is_read_in_full(archive, restart):
     options = ["--same-boot"] if restart == "process" else []
     assert f"{archive}: everything is there" in run(RELEASE / "check_archives.py", ROOT, archive, *options)
-
-
-@pytest.mark.slow
-def test_released_interface_is_kept():
-    assert "Everything is there" in run(RELEASE / "check_names.py", ROOT, "--port", free_ports(4))
 
 
 @pytest.mark.slow

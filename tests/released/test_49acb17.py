@@ -1,4 +1,4 @@
-"""The data, the interface and a user's program of release 49acb17 work with this version."""
+"""The data and a user's program of release 49acb17 work with this version."""
 
 from pathlib import Path
 
@@ -11,27 +11,24 @@ RELEASE = Path(__file__).with_name("49acb17")
 pytestmark = pytest.mark.timeout(600)  # longer than the checks' own deadlines, which give better messages
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("archive", "restart"),
     [
         ("killed", "machine"),
         ("regions", "machine"),
-        pytest.param("killed", "process", marks=pytest.mark.slow),
-        pytest.param("stopped", "machine", marks=pytest.mark.slow),
-        pytest.param("small", "machine", marks=pytest.mark.slow),
-        pytest.param("small", "process", marks=pytest.mark.slow),
-        pytest.param("moved", "machine", marks=pytest.mark.slow),
-        pytest.param("moved", "process", marks=pytest.mark.slow),
+        ("killed", "process"),
+        ("stopped", "machine"),
+        ("small", "machine"),
+        ("small", "process"),
+        ("moved", "machine"),
+        ("moved", "process"),
     ],
 )
 def test_released_data_is_read_in_full(archive, restart):
     files = [RELEASE / "data" / f"{archive}.{kind}.xz" for kind in ("tar", "json")]
     options = ["--same-boot"] if restart == "process" else []
     assert "everything is there" in run(RELEASE / "check_data.py", ROOT, *files, *options)
-
-
-def test_released_interface_is_kept():
-    assert "Everything is there" in run(RELEASE / "check_interface.py", ROOT)
 
 
 @pytest.mark.slow

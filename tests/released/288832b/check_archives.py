@@ -1,6 +1,6 @@
 """Opens what release 288832b stored, and compares it with what was written.
 
-    python check_archives.py CHECKOUT [NAME…]
+    CHECKOUT/.venv/bin/python check_archives.py CHECKOUT [NAME…]
 
 CHECKOUT is a folder with Trizone's sources and a ready .venv. Exits with 1 if anything differs. Needs boto3.
 """
@@ -113,7 +113,7 @@ def settled(look: Callable[[], Iterator[str]], seconds: float) -> list[str]:
             found = [f"trizone {error.cmd[1]}: {error.stderr.strip()}"]
         if not found or time.monotonic() > deadline:
             return found
-        time.sleep(1)
+        time.sleep(0.25)
 
 
 def run_commands(cluster: Cluster, commands: list[list[str]]) -> None:
