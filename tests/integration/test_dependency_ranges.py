@@ -1,0 +1,51 @@
+"""Trizone works at both ends of the ranges in pyproject.toml. These tests use the package registry."""
+
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support.packaging import UV, copy_sources, run
+from tests.support.sources import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+TEST_TOOLS = ["boto3", "hypothesis", "pytest", "pytest-asyncio", "pytest-timeout"]
+TESTS = ["tests/conformance", "tests/integration/vectors/test_search.py", "tests/unit/cluster/net/test_grpc_stop.py"]
+
+
+def check_versions(resolution, folder):
+    """Against real processes, because a cluster inside the tests' process would not use gRPC."""
+    source, python = copy_sources(folder / "source", links=True), folder / ".venv/bin/python"
+    run(*UV, "venv", "--python", sys.executable, cwd=folder)
+    install = [*UV, "pip", "install", "--python", python]
+    print(run(*install, "--resolution", resolution, "--only-binary=:all:", "-r", "pyproject.toml", cwd=source))
+    run(*install, "--constraint", "constraints.txt", *TEST_TOOLS, cwd=source)
+    run(*install, "--no-deps", ".", cwd=source)
+    command = [python, "-m", "trizone", "up", "--ephemeral", "--port", "0"]
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, text=True) as up:
+        try:
+            url = next(line for line in up.stdout if "is ready at" in line).split()[4]
+            options = ["-m", "not slow", "-p", "no:cacheprovider", f"--basetemp={folder / 'tests'}", f"--url={url}"]
+            print(run(python, "-m", "pytest", *TESTS, *options, cwd=ROOT))
+        finally:
+            up.terminate()
+
+
+def test_conformance_and_vector_searches_pass_with_the_lowest_and_the_highest_versions(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+    with ThreadPoolExecutor() as pool:
+        lowest = pool.submit(check_versions, "lowest-direct", tmp_path / "lowest")
+        highest = pool.submit(check_versions, "highest", tmp_path / "highest")
+    lowest.result()
+    highest.result()
+
+
+@pytest.mark.parametrize(("wanted", "has_switch"), [("==1.80.0", True), ("<1.83", True), ("<1.84", False), ("", False)])
+def test_the_older_poller_is_chosen_silently_and_only_where_grpc_knows_it(wanted, has_switch, tmp_path, monkeypatch):
+    monkeypatch.delenv("GRPC_EXPERIMENTS", raising=False)
+    run(*UV, "pip", "install", "--python", sys.executable, "--target", ".", f"grpcio{wanted}", cwd=tmp_path)
+    program = "import os, trizone.cluster.net.grpc_transport, grpc; grpc.server(None)\n"
+    program += "print('GRPC_EXPERIMENTS' in os.environ)"
+    assert run(sys.executable, "-c", program, cwd=tmp_path) == f"{has_switch}\n"
