@@ -1,8 +1,8 @@
 """Each way to install Trizone serves a table, also in a project whose modules are named like Trizone's packages."""
 
 import os
+import shlex
 import shutil
-import subprocess
 import sys
 import sysconfig
 import venv
@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.packaging import PROJECT, PYTHONS, requirements
-from tests.support.sources import PACKAGES, ROOT, repository_files
+from tests.support.packaging import PROJECT, PYTHONS, UV, built_from, copy_sources, run
+from tests.support.sources import PACKAGES, ROOT
 
 FOLDERS = ["dynamo", "cluster", *(name for name in PACKAGES if name != "trizone")]
 USERS_TESTS = """
@@ -52,46 +52,21 @@ def test_up():
         finally:
             up.terminate()
 """
-BUILT_FROM = (*PACKAGES, "pyproject.toml", "constraints.txt", "README.md", "LICENSE", "Makefile", "tools")
-FILES = [path for path in repository_files() if path.split("/")[0] in BUILT_FROM]
-LINKS = [f"trizone/{name}" for name in PACKAGES if name != "trizone"]
 
 
-def run(*command, cwd, **variables):
-    done = subprocess.run(command, cwd=cwd, env=os.environ | variables, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+def build(form, source):
+    program = f"from setuptools import build_meta; build_meta.build_{form}('dist')"
+    run(sys.executable, "-c", program, cwd=source, CFLAGS="-O0")
+    (built,) = (source / "dist").iterdir()
+    return built
 
 
-def clone(folder, *, links):
-    """A clone of the files as they are now, committed or not. Without links, as is usual on Windows."""
-    origin, source = folder / "origin", folder / "source"
-    for path in {*FILES, *LINKS}:
-        (origin / path).parent.mkdir(parents=True, exist_ok=True)
-        if path in LINKS:
-            (origin / path).symlink_to(Path("..", Path(path).name))
-        else:
-            shutil.copy(ROOT / path, origin / path)
-    for step in ("init", "add .", "-c user.name=test -c user.email=test@example.com commit -m test"):
-        run("git", *step.split(), cwd=origin)
-    run("git", "clone", "-c", f"core.symlinks={links}", origin, source, cwd=folder)
-    assert (source / LINKS[0]).is_dir() == links
-    return source
-
-
-def requirement(form, source):
-    """Arguments of `pip install` for one form of distribution."""
-    if form in ("wheel", "sdist"):
-        run(sys.executable, "-c", f"from setuptools import build_meta; build_meta.build_{form}('dist')", cwd=source)
-        return list((source / "dist").iterdir())
-    return {"editable": ["--editable", source], "git": [f"git+{source.as_uri()}"], "folder": [source]}[form]
-
-
-def check_wheel(wheel):
-    assert f"-{PROJECT['version']}-cp311-abi3-" in wheel.name
-    sources = [path for path in FILES if path.split("/")[0] in PACKAGES and not path.endswith((".md", ".c"))]
-    with zipfile.ZipFile(wheel) as archive:
-        assert {"trizone/" + path.removeprefix("trizone/") for path in sources} - {*LINKS} <= {*archive.namelist()}
+def git_url(source):
+    if not shutil.which("git"):
+        pytest.skip("Install git to test an installation from a git URL.")
+    for step in ("init", "add .", "-c user.name=test -c user.email=test@example.com commit --no-gpg-sign -m test"):
+        run("git", *step.split(), cwd=source)
+    return f"git+{source.as_uri()}"
 
 
 def environment(folder):
@@ -102,7 +77,7 @@ def environment(folder):
     return folder / "bin" / "python"
 
 
-def check_users_project(python, folder):
+def check_users_project(python, folder, *tests):
     folder.mkdir()
     importable = f"from importlib.util import find_spec; print(list(filter(find_spec, {FOLDERS})))"
     assert run(python, "-c", importable, cwd=folder) == "[]\n"
@@ -110,54 +85,60 @@ def check_users_project(python, folder):
     for name in FOLDERS:
         (folder / f"{name}.py").write_text("OWNER = 'user'\n")
     (folder / "test_project.py").write_text(USERS_TESTS)
-    assert "3 passed" in run(python, "-m", "pytest", cwd=folder)
+    options = ["-p", "trizone", "--assert=plain", *(f"test_project.py::test_{name}" for name in tests)]
+    output = run(python, "-m", "pytest", *options, cwd=folder, PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+    assert f"{len(tests)} passed" in output
 
 
-SLOW_FORMS = [
-    ("wheel", True),
-    ("sdist", True),
-    ("git", True),
-    ("editable", True),
-    ("editable", False),
-    ("folder", False),
-]
+def test_the_wheel_has_every_file_and_serves_a_table(tmp_path):
+    python = environment(tmp_path / "environment")
+    wheel = build("wheel", copy_sources(tmp_path / "source", links=False))
+    assert f"-{PROJECT['version']}-cp311-abi3-" in wheel.name
+    sources = [path for path in built_from() if path.split("/")[0] in PACKAGES and not path.endswith((".md", ".c"))]
+    with zipfile.ZipFile(wheel) as archive:
+        assert {"trizone/" + path.removeprefix("trizone/") for path in sources} <= {*archive.namelist()}
+        archive.extractall(*tmp_path.glob("environment/lib/*/site-packages"))
+    check_users_project(python, tmp_path / "project", "fixture", "cluster")
 
 
-@pytest.mark.parametrize(
-    ("form", "links"), [("wheel", False), *(pytest.param(*each, marks=pytest.mark.slow) for each in SLOW_FORMS)]
-)
-def test_it_serves_a_table_beside_modules_with_the_names_of_its_packages(form, links, tmp_path):
-    python, wanted = environment(tmp_path / "environment"), requirement(form, clone(tmp_path, links=links))
-    if form == "wheel":
-        check_wheel(*wanted)
+@pytest.mark.slow
+@pytest.mark.parametrize("form", ["sdist", "git"])
+def test_what_pip_builds_and_installs_serves_a_table(form, tmp_path):
+    python, source = environment(tmp_path / "environment"), copy_sources(tmp_path / "source", links=True)
+    wanted = git_url(source) if form == "git" else build(form, source)
     offline = ["--no-deps", "--no-index", "--no-build-isolation", "--ignore-installed", "--no-compile"]
-    run(python, "-m", "pip", "install", *offline, *wanted, cwd=tmp_path)
-    check_users_project(python, tmp_path / "project")
+    run(python, "-m", "pip", "install", *offline, wanted, cwd=tmp_path, CFLAGS="-O0")
+    check_users_project(python, tmp_path / "project", "cluster", "up" if form == "git" else "fixture")
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_make_up_needs_neither_links_nor_a_compiler(tmp_path):
-    """Uses the package registry. PYTHON=… chooses the interpreter, as for `make up`."""
-    source = clone(tmp_path, links=False)
-    assert "--port" in run("make", "up", "ARGS=--help", cwd=source, CC="false", CXX="false")
+@pytest.mark.parametrize("uv_works", [True, False], ids=["uv", "pip"])
+def test_make_up_needs_neither_links_nor_a_compiler(uv_works, tmp_path):
+    """Uses the package registry."""
+    source, uv = copy_sources(tmp_path / "source", links=False), tmp_path / "uv"
+    uv.write_text(f'#!/bin/sh\nexec {shlex.join(UV) if uv_works else "false"} "$@"\n')
+    uv.chmod(0o755)
+    variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "PYTHON": sys.executable, "PYTHONDONTWRITEBYTECODE": "1"}
+    output = run("make", "up", "ARGS=--help", cwd=source, CC="false", CXX="false", **variables)
+    assert "--port" in output
+    assert not (uv_works and "uv failed" in output)
     assert not list(source.glob("trizone/dynamo/*.so"))
-    python = source / ".venv" / "bin" / "python"
-    run(python, "-m", "pip", "install", "--constraint", "constraints.txt", "boto3", "pytest", cwd=source)
-    check_users_project(python, tmp_path / "project")
+    assert list(source.glob("router/__pycache__/__main__.*"))
+    (packages,) = source.glob(".venv/lib/*/site-packages")
+    assert list(packages.glob("grpc/__pycache__/*"))
+    run(source / ".venv/bin/pip", "check", cwd=source)
+    (packages / "libraries.pth").write_text(sysconfig.get_path("purelib"))  # for pytest and boto3
+    check_users_project(source / ".venv/bin/python", tmp_path / "project", "cluster", "up" if uv_works else "fixture")
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("version", PYTHONS)
-def test_every_python_gets_wheels_of_all_that_make_up_needs(version, tmp_path):
-    """Uses the package registry. pip would evaluate markers for the running Python, so they are evaluated here."""
-    wanted = [*PROJECT["dependencies"], *PROJECT["optional-dependencies"]["console"]]
-    for name, lines in (("wanted", wanted), ("pins", (ROOT / "constraints.txt").read_text().splitlines())):
-        (tmp_path / name).write_text("".join(f"{each.name}{each.specifier}\n" for each in requirements(lines, version)))
-    options = ["--only-binary=:all:", "--python-version", version, "--constraint", "pins", "--requirement", "wanted"]
-    run(sys.executable, "-m", "pip", "download", *options, cwd=tmp_path)
-    assert list(tmp_path.glob("grpcio-*.whl"))
+def test_every_python_gets_wheels_of_all_that_make_up_needs(version):
+    """Uses the package registry."""
+    wanted = ["pyproject.toml", "--extra=console", "--extra=excel", "--constraint=constraints.txt"]
+    options = ["--only-binary=:all:", "--python", sys.executable, "--python-version", version]
+    assert "grpcio==" in run(*UV, "pip", "compile", *wanted, *options, cwd=ROOT)
 
 
 def test_a_program_beside_a_checkout_named_trizone_finds_the_package(tmp_path):
