@@ -8,34 +8,14 @@ import signal
 import sys
 from collections.abc import Sequence
 from importlib import import_module
-from importlib.metadata import PackageNotFoundError, version
 
 if sys.platform == "win32":  # before the imports that would fail there
     from trizone import _NOT_ON_WINDOWS
 
     sys.exit(_NOT_ON_WINDOWS)
 
-from trizone.cli.cache import add_cache_commands
-from trizone.cli.cluster import add_commands
-from trizone.cli.cluster_backups.commands import add_archive_commands
-from trizone.cli.design.commands import add_design_commands
-from trizone.cli.fault import add_fault_commands
-from trizone.cli.key import add_key_commands
-from trizone.cli.node import add_node_commands
-from trizone.cli.partition import add_partition_commands
-from trizone.cli.regions import add_region_commands
-from trizone.cli.requests import add_request_commands
-from trizone.cli.scenario import add_scenario_commands
-from trizone.cli.stacks.commands import add_stack_commands
-from trizone.cli.status import add_status_commands
-from trizone.cli.table import add_table_commands
-from trizone.cli.throttling import add_throttling_command
-from trizone.cli.triggers.commands import add_trigger_commands
-from trizone.cli.up import add_up_commands
-from trizone.cli.user import add_user_commands
 from trizone.cluster.runtime.image import is_image
 from trizone.cluster.runtime.imports import without_garbage_collection
-from trizone.console.commands import add_console_command
 from trizone.container.java_command import is_java_command
 from trizone.errors import ClientError, CommandError, SetupError
 from trizone.launcher.parent import die_with_parent
@@ -44,34 +24,42 @@ from trizone.local.arguments import Parser
 __all__ = ["main"]
 
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
+_COMMANDS = {
+    ("up", "container", "stop", "logs"): ("cli.up", "add_up_commands"),
+    ("console",): ("console.commands", "add_console_command"),
+    ("status", "tables", "jobs"): ("cli.status", "add_status_commands"),
+    ("table",): ("cli.table", "add_table_commands"),
+    ("stack",): ("cli.stacks.commands", "add_stack_commands"),
+    ("design",): ("cli.design.commands", "add_design_commands"),
+    ("throttling",): ("cli.throttling", "add_throttling_command"),
+    ("partition",): ("cli.partition", "add_partition_commands"),
+    ("requests",): ("cli.requests", "add_request_commands"),
+    ("trigger",): ("cli.triggers.commands", "add_trigger_commands"),
+    ("fault",): ("cli.fault", "add_fault_commands"),
+    ("scenario",): ("cli.scenario", "add_scenario_commands"),
+    ("cluster", "certs"): ("cli.cluster", "add_commands"),
+    ("archive",): ("cli.cluster_backups.commands", "add_archive_commands"),
+    ("user",): ("cli.user", "add_user_commands"),
+    ("key",): ("cli.key", "add_key_commands"),
+    ("regions",): ("cli.regions", "add_region_commands"),
+    ("node",): ("cli.node", "add_node_commands"),
+}
+"""The module and the function that add each group of commands."""
 
 
-def parser() -> argparse.ArgumentParser:
-    """The command line."""
+def parser(first_word: str = "") -> argparse.ArgumentParser:
+    """Build the command line. If `first_word` names a command, the other groups are neither imported nor added."""
     top = Parser(prog="trizone", description="A DynamoDB-compatible store that runs as a real cluster.")
-    top.add_argument("--version", action="version", version=f"trizone {_version()}")
+    needs_all = not any(first_word in names for names in (*_COMMANDS, SERVICES))
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=Parser)
+    for names, (module, function) in _COMMANDS.items():
+        if needs_all or first_word in names:
+            getattr(import_module(f"trizone.{module}"), function)(commands)
+    if needs_all:
+        from trizone.cli.cache import add_cache_commands
 
-    add_up_commands(commands)
-    add_console_command(commands)
-    add_status_commands(commands)
-    add_table_commands(commands)
-    add_stack_commands(commands)
-    add_design_commands(commands)
-    add_throttling_command(commands)
-    add_partition_commands(commands)
-    add_request_commands(commands)
-    add_trigger_commands(commands)
-    add_fault_commands(commands)
-    add_scenario_commands(commands)
-    add_commands(commands)
-    add_archive_commands(commands)
-    add_user_commands(commands)
-    add_key_commands(commands)
-    add_region_commands(commands)
-    add_node_commands(commands)
-    add_cache_commands(commands, _service)
-
+        add_cache_commands(commands, _service)
+        top.add_argument("--version", action="version", version=f"trizone {_version()}")
     for service in SERVICES:
         command = commands.add_parser(service, help=f"run one {service} process")
         command.add_argument("--config", metavar="FILE", action="append", default=[], help="its settings (TOML)")
@@ -80,6 +68,8 @@ def parser() -> argparse.ArgumentParser:
 
 
 def _version() -> str:
+    from importlib.metadata import PackageNotFoundError, version
+
     try:
         return version("trizone")
     except PackageNotFoundError:
@@ -121,7 +111,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run a command; its exit code."""
     _open_standard_streams()
     try:
-        arguments = parser().parse_args(_own_arguments(sys.argv[1:] if argv is None else argv))
+        words = _own_arguments(sys.argv[1:] if argv is None else argv)
+        arguments = parser(*words[:1]).parse_args(words)
         code = int(arguments.run(arguments))
         sys.stdout.flush()
         return code

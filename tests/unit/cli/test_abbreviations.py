@@ -20,7 +20,7 @@ def commands(command, name="trizone"):
                 yield from commands(child, f"{name} {word}")
 
 
-@pytest.mark.parametrize("release", ["49acb17", "288832b"])
+@pytest.mark.parametrize("release", ["49acb17", "288832b", "81e4d903"])
 def test_released_abbreviations_keep_their_meaning(release):
     released = json.loads(lzma.decompress((RELEASED / release / "interface.json.xz").read_bytes()))["commands"]
     today, broken = dict(commands(parser())), []
@@ -38,3 +38,12 @@ def test_released_abbreviations_keep_their_meaning(release):
 def test_the_consoles_port_wins_over_the_later_config():
     assert parser().parse_args(["console", "--con", "9"]).console_port == 9
     assert parser().parse_args(["console", "--conf", "a.toml"]).config == ["a.toml"]
+
+
+def test_a_command_is_the_same_when_the_other_groups_are_left_out():
+    def commands(*first_word):
+        return parser(*first_word)._subparsers._group_actions[0].choices
+
+    for name, command in commands().items():
+        assert commands(name)[name].format_help() == command.format_help()
+    assert "fault" not in commands("router").keys() | commands("status").keys()
