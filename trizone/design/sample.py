@@ -65,6 +65,7 @@ class Sample:
         }
         self._sizes = {name: self._size_of(entity) for name, entity in design.entities.items()}
         self._bytes = 0
+        self._first_batches: dict[str, list[SampleItem]] = {}
         self.items = {name: self._stored_items(entity) for name, entity in design.entities.items()}
         """By entity, with those that a later item of the same key overwrites."""
         self.stored: dict[str, dict[bytes, SampleItem]] = {name: {} for name in design.tables}
@@ -87,7 +88,12 @@ class Sample:
         if not self.is_generated(entity):
             return iter(self.items[entity.name])
         size = self._sizes[entity.name]
-        return (self._drawn(entity, place, size, first, written_s) for place in range(size))
+        items = (self._drawn(entity, place, size, first, written_s) for place in range(size))
+        if (first, written_s) != (1, 0.0):
+            return items
+        if entity.name not in self._first_batches:  # a prediction asks for it several times
+            self._first_batches[entity.name] = list(items)
+        return iter(self._first_batches[entity.name])
 
     def changed(self, before: SampleItem, changes: Item) -> SampleItem:
         """The item with other values, and with the attributes that follow from them."""
@@ -170,7 +176,7 @@ def _bytes_of(item: SampleItem) -> int:
 def _values(entity: Entity, drawn: Item) -> Item:
     values = {name: value for name, value in drawn.items() if name not in entity.attributes}
     for name, attribute in entity.attributes.items():
-        if not all_hold(attribute.when, values):
+        if attribute.when and not all_hold(attribute.when, values):
             continue
         if name in drawn:
             values[name] = drawn[name]
