@@ -2,20 +2,26 @@
 
 import json
 import subprocess
+import sys
 
 import pytest
 
-from tests.support.launching import trizone_command
 from tests.support.samples.designs import EXAMPLES
 
 SHOP = (EXAMPLES / "food-shop.toml").read_text()
+WITH_A_WARNING = """
+import atexit, logging, runpy
+atexit.register(logging.getLogger("trizone.router.gateway").warning, "a request was slow")
+runpy.run_module("trizone", run_name="__main__")
+"""
+"""The command with a warning of its cluster, as on a busy machine."""
 
 
 @pytest.fixture
 def check(tmp_path):
     def run(text, *options):
         (file := tmp_path / "design.toml").write_text(text)
-        command = trizone_command("design", "check", str(file), *options)
+        command = [sys.executable, "-c", WITH_A_WARNING, "design", "check", str(file), *options]
         return subprocess.run(command, capture_output=True, text=True, timeout=150, check=False)
 
     return run

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import logging
 from contextlib import suppress
 from pathlib import Path
 
@@ -54,9 +55,15 @@ def _add_report_options(action: Parser) -> None:
     action.add_argument("--json", action="store_true", help="print the report for programs")
 
 
+def _hide_cluster_warnings() -> None:
+    """On a busy machine, the temporary cluster would report its slow requests among the command's output."""
+    logging.basicConfig(level=logging.ERROR, format="%(message)s")
+
+
 def _check(arguments: argparse.Namespace) -> int:
     from trizone.cli.design.checking import check
 
+    _hide_cluster_warnings()
     load_s = arguments.seconds or (LOAD_S if arguments.load else 0)
     return check(arguments.file, load_s, strict=arguments.strict, as_json=arguments.json)
 
@@ -78,6 +85,7 @@ def _advise(arguments: argparse.Namespace) -> int:
         raise CommandError("To watch a cluster, give its URL with --endpoint.")
     from trizone.cli.design.advising import AdviceOptions, advise_on_cluster, advise_on_command, read_prices
 
+    _hide_cluster_warnings()
     options = AdviceOptions(read_prices(arguments.prices), arguments.scale, arguments.strict, arguments.json)
     if arguments.program:
         return advise_on_command(arguments.program, options)
