@@ -1,7 +1,7 @@
 # A menu. What a line does stands in tools/, so that it can be read, tested and run without make.
 # ARGS goes to the command behind the target:  make up ARGS="--port 9000 --nodes-per-zone 2"   make unit ARGS="-k number"
 .DEFAULT_GOAL := help
-.PHONY: help up test test-full lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated clean
+.PHONY: help up test test-full soak lint types unit property integration conformance fuzz parity test-clients test-compose simulation sim sim-mutants chaos chaos-regions bench bench-peers proto generated clean
 
 INSTALLED_FROM := pyproject.toml constraints.txt trizone/dynamo/_item_scan.c
 READY_TO_RUN := .venv/.ready-to-run
@@ -15,11 +15,14 @@ help:                              ## this list
 up: $(READY_FOR_UP)                ## start a cluster on this machine and stay in the foreground
 	@.venv/bin/trizone up $(ARGS)
 
-test: $(READY_TO_DEVELOP)          ## what must pass before a commit: all tests but the slow ones
+test: $(READY_TO_DEVELOP)          ## what must pass before a commit: every feature, in minutes
 	tools/test standard $(ARGS)
 
-test-full: $(READY_TO_DEVELOP)     ## all tests, the slow ones too
+test-full: $(READY_TO_DEVELOP)     ## also clients, containers, mutants, slow cases and rolling upgrades
 	tools/test full $(ARGS)
+
+soak: $(READY_TO_DEVELOP)          ## endurance runs and seed sweeps, within a time budget: MINUTES=240
+	tools/test soak $(if $(MINUTES),--budget=$(MINUTES)) $(ARGS)
 
 lint: $(READY_TO_DEVELOP)          ## ruff: rules and format
 	tools/lint
@@ -57,10 +60,10 @@ sim: $(READY_TO_DEVELOP)           ## many seeds of it: make sim SEED=first SEED
 sim-mutants: $(READY_TO_DEVELOP)   ## broken rules that the simulation must find
 	tools/sim mutants $(ARGS)
 
-chaos: $(READY_TO_DEVELOP)         ## killed and frozen processes under load; ARGS="-m slow --report DIR" for the long form
+chaos: $(READY_TO_DEVELOP)         ## killed and frozen processes under load; ARGS="-m slow" or "-m soak" for more
 	tools/test chaos $(ARGS)
 
-chaos-regions: $(READY_TO_DEVELOP) ## regions that die and come back under load; ARGS="-k many_deaths" for the long form
+chaos-regions: $(READY_TO_DEVELOP) ## regions that die and come back under load; ARGS="-m soak" for the long form
 	tools/test chaos-regions $(ARGS)
 
 test-compose: $(READY_TO_DEVELOP)  ## deploy/compose.yaml in a container engine of its own; ARGS="-m slow" for more

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import gc
+import os
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
-# How long an example takes says something of the machine, not of the code: bounds on time belong in benchmarks.
-settings.register_profile("trizone", deadline=None, derandomize=True)
-settings.load_profile("trizone")
+pytest_plugins = ["tests.tiers.plugin"]
+
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+gc.set_threshold(50_000)  # as in the services
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Every run tries the same examples, unless `--hypothesis-seed` asks for others."""
-    if config.getoption("hypothesis_seed", None) is not None:
-        settings.register_profile("trizone", deadline=None, derandomize=False)
+    """Every run tries the same examples, unless `--hypothesis-seed` asks for others. Their duration is not judged."""
+    is_fixed = config.getoption("hypothesis_seed", None) is None
+    settings.register_profile("all", deadline=None, derandomize=is_fixed, suppress_health_check=[HealthCheck.too_slow])
+    settings.register_profile("quick", settings.get_profile("all"), max_examples=25)
+    settings.load_profile("all")
 
 
 def pytest_collection_finish() -> None:

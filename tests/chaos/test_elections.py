@@ -19,11 +19,13 @@ CONNECTIONS = 64
 FILLING = "x" * 900
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(180)
 async def test_no_election_under_load(tmp_path: Path, report: Report) -> None:
     await no_election(tmp_path / "data", 10.0, report)
 
 
+@pytest.mark.soak(minutes=11)
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_no_election_in_ten_minutes_of_load(tmp_path: Path, report: Report) -> None:

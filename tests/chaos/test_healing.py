@@ -113,11 +113,13 @@ async def _removed(cluster: RealCluster) -> str:
     return node.name
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 async def test_a_lost_node_and_a_drained_one_cost_no_acknowledged_write(tmp_path: Path, report: Report) -> None:
     await _harmed_under_load(tmp_path / "data", (_lost_for_good, _drained), report)
 
 
+@pytest.mark.soak(minutes=3)
 @pytest.mark.slow
 @pytest.mark.timeout(400)
 async def test_drained_removed_lost_and_wiped_nodes_cost_no_acknowledged_write(tmp_path: Path, report: Report) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -27,7 +28,7 @@ GAP_S_MAX_SHARED = 10.0
 NODE: Target = "storage node"
 LEADER: Target = "leader"
 FROZEN: Target = "frozen leader"
-SHORT: Sequence[Target] = (LEADER, NODE, LEADER, "auto-admin", "router", "all")
+SHORT: Sequence[Target] = (NODE, LEADER, "auto-admin", "router", "all")
 LONG: Sequence[Target] = (*[NODE] * 10, *[LEADER] * 5, *[FROZEN] * 3, "auto-admin", "router", "all")
 
 
@@ -41,10 +42,17 @@ def clients_of(cluster: RealCluster) -> list[Client]:
 
 
 @pytest.mark.timeout(240)
+async def test_nothing_is_lost_when_the_leading_node_is_killed(tmp_path: Path, report: Report) -> None:
+    await killed_under_load(tmp_path / "data", [LEADER], math.inf, report, "kill")
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
 async def test_nothing_is_lost_when_processes_are_killed(tmp_path: Path, report: Report) -> None:
     await killed_under_load(tmp_path / "data", SHORT, GAP_S_MAX_SHARED, report, "kills")
 
 
+@pytest.mark.soak(minutes=2)
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_nothing_is_lost_when_processes_are_killed_again_and_again(tmp_path: Path, report: Report) -> None:

@@ -23,11 +23,13 @@ LEADER: Target = "leader"
 FROZEN: Target = "frozen leader"
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 async def test_items_are_linearizable_while_nodes_are_killed(tmp_path: Path, report: Report) -> None:
     await checked_under_kills(tmp_path / "data", [LEADER, FROZEN], report)
 
 
+@pytest.mark.soak(minutes=2)
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_items_are_linearizable_while_anything_is_killed(tmp_path: Path, report: Report) -> None:

@@ -28,6 +28,7 @@ def count_up(endpoint, names):
         return set(pool.map(add, names))
 
 
+@pytest.mark.soak(minutes=4)
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 def test_a_thousand_tables_survive_a_stall_a_death_and_a_restart(tmp_path, report):

@@ -232,6 +232,7 @@ async def test_two_regions_end_with_the_last_writers_items(tmp_path: Path, repor
     await run(tmp_path / "data", 1, report)
 
 
+@pytest.mark.soak(minutes=3)
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_two_regions_end_with_the_last_writers_items_after_many_deaths(tmp_path: Path, report: Report) -> None:

@@ -30,11 +30,13 @@ FREE_S = 5.0
 """Within so long after the cluster is whole every account can be read together with all others."""
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 async def test_money_survives_killed_leaders_and_routers(tmp_path: Path, report: Report) -> None:
     await moved_under_kills(tmp_path / "data", ["leader", "router", "frozen leader"], report)
 
 
+@pytest.mark.soak(minutes=3)
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 async def test_money_survives_whatever_is_killed(tmp_path: Path, report: Report) -> None:

@@ -24,6 +24,7 @@ P99_S_MAX = 2.0
 SEED = 20_267
 
 
+@pytest.mark.soak(minutes=15)
 @pytest.mark.slow
 @pytest.mark.timeout(5_400)
 async def test_writes_stand_still_for_less_than_two_seconds(

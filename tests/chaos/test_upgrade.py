@@ -1,6 +1,4 @@
-"""Upgrades under load, as docs/running/upgrades.md describes them. UPGRADE_FROM names the old commit; the default is
-HEAD~1.
-"""
+"""Upgrades under load, as docs/running/upgrades.md describes them. UPGRADE_FROM replaces the latest release."""
 
 from __future__ import annotations
 
@@ -21,8 +19,8 @@ from tests.chaos.harness.report import Report
 from tests.support.launching import version_at
 from trizone.cluster.features import SUPPORTED_LEVEL
 
-PREVIOUS = os.environ.get("UPGRADE_FROM", "HEAD~1")
-RELEASED = "49acb17"
+RELEASES = ("49acb17", "288832b", "81e4d903")
+COMMITS = [*RELEASES[:-1], pytest.param(os.environ.get("UPGRADE_FROM", RELEASES[-1]), id="latest")]
 REGIONS = ("--regions", "eu-west-1,us-east-1", "--routers", "1")
 WRITERS, WRITES_PER_STEP = 4, 100
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -79,8 +77,11 @@ async def replicated(region: Deployment, load: Load) -> None:
     await until(complete, "the region has every write", found)
 
 
-async def test_no_request_fails_during_an_upgrade_process_by_process(tmp_path: Path, report: Report) -> None:
-    old = version_at(PREVIOUS, tmp_path / "old")
+@pytest.mark.parametrize("commit", COMMITS)
+async def test_no_request_fails_during_an_upgrade_process_by_process(
+    commit: str, tmp_path: Path, report: Report
+) -> None:
+    old = version_at(commit, tmp_path / "old")
     options = ("--routers", "2", "--auto-admins", "3", "--leaders", "spread")
     async with deployed(old, tmp_path / "data", *options) as (region,):
         load, admin = Load(), region.client("admin")
@@ -98,10 +99,10 @@ async def test_no_request_fails_during_an_upgrade_process_by_process(tmp_path: P
             await region.reaches("feature_level", SUPPORTED_LEVEL)
         await admin.close()
         assert await faults(region, load) == []
-    report.say(f"upgrade from {PREVIOUS}, process by process: {len(load.acknowledged)} writes, none failed")
+    report.say(f"upgrade from {commit}, process by process: {len(load.acknowledged)} writes, none failed")
 
 
-@pytest.mark.parametrize("commit", sorted({PREVIOUS, RELEASED}))
+@pytest.mark.parametrize("commit", COMMITS)
 async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, tmp_path: Path, report: Report) -> None:
     async with deployed(version_at(commit, tmp_path / "old"), tmp_path / "data", *REGIONS) as (first, second):
         load, admin = Load(), first.client("admin")

@@ -70,7 +70,7 @@ def deploy(url, name, runtime, file, source, seen):
 )
 def test_a_function_gets_what_waited_for_it_and_its_errors_count(url, tmp_path, name, qualifier, runtime, file, source):
     if name == "node" and shutil.which("node") is None:
-        pytest.skip("there is no node")
+        pytest.skip("Node.js is not installed (Debian: nodejs)")
     with (
         Cluster(settings={"lambda_endpoint": url}) as cluster,
         closing(RouterClient(parse_endpoint(cluster.endpoint))) as router,

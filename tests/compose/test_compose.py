@@ -25,7 +25,9 @@ from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
 
 pytestmark = [
-    pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),
+    pytest.mark.skipif(
+        "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
+    ),
     pytest.mark.timeout(300),
 ]
 

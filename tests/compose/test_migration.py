@@ -18,7 +18,9 @@ from tests.compose.ledger import TABLE, connect, create
 from tests.support.doc_commands import blocks, page
 
 pytestmark = [
-    pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),
+    pytest.mark.skipif(
+        "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
+    ),
     pytest.mark.timeout(400),
 ]
 SETUPS = Path(__file__).parent / "migrated"

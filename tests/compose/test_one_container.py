@@ -14,7 +14,9 @@ from tests.compose.ledger import TABLE, connect, create
 from tests.support.launching import finished
 
 pytestmark = [
-    pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),
+    pytest.mark.skipif(
+        "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
+    ),
     pytest.mark.timeout(400),
 ]
 ENDPOINT = "http://127.0.0.1:8010"

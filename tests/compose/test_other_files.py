@@ -17,7 +17,9 @@ from tests.compose.ledger import TABLE, connect, create
 from trizone.__main__ import main
 
 pytestmark = [
-    pytest.mark.skipif("DOCKER_HOST" not in os.environ, reason="no container engine: make test-compose brings one"),
+    pytest.mark.skipif(
+        "DOCKER_HOST" not in os.environ, reason="as root, run tools/system-packages full; make test-compose"
+    ),
     pytest.mark.slow,
     pytest.mark.timeout(300),
 ]

@@ -249,13 +249,18 @@ INVALID_FILTERS = [
 ]
 
 
-@pytest.mark.parametrize(("condition", "values"), INVALID_FILTERS)
-@pytest.mark.parametrize("operation", ["query", "scan"])
+@pytest.mark.parametrize(
+    ("operation", "condition", "values"),
+    [
+        (operation, *each)
+        for each in INVALID_FILTERS
+        for operation in ("query", "scan")
+        if (operation, each[0]) != ("scan", "p = :v")  # a Scan's filter may name keys
+    ],
+)
 def test_a_filter_that_is_wrong_and_meets_nothing(
     client: Client, simple: str, operation: str, condition: str, values: Item
 ) -> None:
-    if operation == "scan" and condition == "p = :v":
-        pytest.skip("a Scan's filter may name keys")
     call = {"TableName": simple, "FilterExpression": condition, "ExpressionAttributeValues": {**values}}
     if operation == "query":
         call |= {"KeyConditionExpression": "p = :p", "ExpressionAttributeValues": {**values, ":p": s()}}

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
 import subprocess
+from operator import itemgetter
 from pathlib import Path
 
 import pytest
+import yaml
 
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "deploy" / "prometheus" / "trizone.rules.yml"
@@ -16,7 +19,9 @@ TESTS = RULES.parent / "tests" / "trizone.yml"
 PROMTOOL = shutil.which("promtool")
 ALERTS = re.findall(r"- alert: (\w+)", RULES.read_text())
 
-needs_promtool = pytest.mark.skipif(PROMTOOL is None, reason="promtool is not installed (Debian: prometheus)")
+RECORDED, *GROUPS = yaml.load(RULES.read_text(), yaml.CSafeLoader)["groups"]
+CASES = yaml.load(TESTS.read_text(), yaml.CSafeLoader)
+needs_promtool = pytest.mark.skipif(PROMTOOL is None, reason="Prometheus is not installed (Debian: prometheus)")
 
 
 def run(tests: Path) -> subprocess.CompletedProcess[str]:
@@ -27,9 +32,28 @@ def run(tests: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
+def run_only(alerts, folder):
+    """Test some alerting rules without the others, which promtool would evaluate at every step of every test."""
+    names = [each["alert"] for each in alerts]
+    cases = CASES | {"rule_files": ["rules.json"], "group_eval_order": ["all"]}
+    cases["tests"] = [each for each in cases["tests"] if each["name"].split()[0] in names]
+    assert len(cases["tests"]) == 2 * len(names)
+    (folder / "rules.json").write_text(json.dumps({"groups": [{"name": "all", "rules": RECORDED["rules"] + alerts}]}))
+    (folder / "tests.json").write_text(json.dumps(cases))
+    return run(folder / "tests.json")
+
+
 @needs_promtool
+@pytest.mark.parametrize("group", GROUPS, ids=itemgetter("name"))
+def test_each_alert_fires_and_stays_silent(group, tmp_path):
+    done = run_only(group["rules"], tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@needs_promtool
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["trizone.yml", "incidents.yml"])
-def test_alerts_fire_and_are_silent_as_they_should(name: str) -> None:
+def test_the_files_of_rule_tests_pass_as_they_are(name: str) -> None:
     done = run(TESTS.with_name(name))
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -43,29 +67,10 @@ def test_prometheus_accepts_the_configuration(name: str) -> None:
 
 @needs_promtool
 @pytest.mark.slow
-@pytest.mark.parametrize("alert", ALERTS)
-def test_an_alert_that_never_or_always_fires_is_found(alert: str, tmp_path: Path) -> None:
-    (tmp_path / "tests").mkdir()
-    (tmp_path / "tests" / "trizone.yml").write_text(_only(alert))
+@pytest.mark.parametrize("rule", [rule for group in GROUPS for rule in group["rules"]], ids=itemgetter("alert"))
+def test_an_alert_that_never_or_always_fires_is_found(rule, tmp_path):
     for expression in ("vector(1) > 2", "vector(1)"):
-        (tmp_path / RULES.name).write_text(_with(alert, expression))
-        assert run(tmp_path / "tests" / "trizone.yml").returncode != 0, expression
-
-
-def _only(alert: str) -> str:
-    """The rule tests of one alert."""
-    head, *tests = re.split(r"(?=^  - name: )", TESTS.read_text(), flags=re.MULTILINE)
-    return head + "".join(test for test in tests if test.startswith(f"  - name: {alert} "))
-
-
-def _with(alert: str, expression: str) -> str:
-    """The rules, with another expression for one alert."""
-    return re.sub(
-        rf"(- alert: {alert}\n        expr: ).*?(\n        (?:for|labels): )",
-        lambda found: found[1] + expression + found[2],
-        RULES.read_text(),
-        flags=re.DOTALL,
-    )
+        assert f"alertname: {rule['alert']}" in run_only([rule | {"expr": expression}], tmp_path).stderr, expression
 
 
 def test_every_alert_has_both_tests_and_a_section_of_the_troubleshooting_guide() -> None:

@@ -118,10 +118,12 @@ def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_cli
     assert trizone_client.list_tables()["TableNames"] == []
 
 
+@pytest.mark.slow
 def test_a_run_of_pytest_is_timed(tmp_path: Path) -> None:
     assert pytest_milliseconds("trizone", 1, tmp_path) > 0
 
 
+@pytest.mark.slow
 def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "ITEMS", 20)
     monkeypatch.setattr(requests, "QUERY_PARTITIONS", 1)

@@ -49,7 +49,8 @@ async def fail_a_call_of_the_cache(data: Path) -> None:
         await dax.get("a")
 
 
-@pytest.mark.skipif(PROMETHEUS is None, reason="prometheus is not installed (Debian: apt-get install prometheus)")
+@pytest.mark.slow
+@pytest.mark.skipif(PROMETHEUS is None, reason="Prometheus is not installed (Debian: prometheus)")
 @pytest.mark.timeout(240)
 def test_every_panel_has_data(tmp_path: Path) -> None:
     data = tmp_path / "cluster"

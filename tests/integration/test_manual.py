@@ -45,11 +45,12 @@ def create_table(folder):
     return '"$PYTHON" orders.py'
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "created"),
     [
         ("docs/running/security.md", "certs/https.pem"),
-        pytest.param("docs/running/install.md", "certs/admin-3.pem", marks=pytest.mark.slow),
+        ("docs/running/install.md", "certs/admin-3.pem"),
         ("deploy/kubernetes/README.md", "secret/admin.toml"),
     ],
 )
@@ -87,7 +88,7 @@ def test_users_and_policies(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed")
+@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed (Debian: awscli)")
 def test_global_tables(tmp_path):
     script = blocks(page("docs/using/global-tables.md"), "sh")
     assert '"RegionName": "eu-west-1"' in run(tmp_path, CREDENTIALS, *script, "trizone stop")

@@ -12,18 +12,17 @@ from tests.support.endpoint import connect, new_table
 from tests.support.launching import eventually, finished, running, status_of
 
 SUITE = Path(__file__).parents[1] / "conformance"
-SHORT = [str(SUITE / "test_capacity.py")]
 
 
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("tests", [SHORT, pytest.param([str(SUITE)], marks=pytest.mark.slow)], ids=["short", "whole"])
-def test_conformance_on_two_zones_and_three_replicas_after_the_return(tests, tmp_path):
+@pytest.mark.slow
+def test_conformance_on_two_zones_and_three_replicas_after_the_return(tmp_path):
     data = tmp_path / "data"
     with running("--data", str(data), "--port", "0") as up:
         endpoint = up.endpoint()
         killed = finished("fault", "add", "kill", "--node", "us-east-1a-1", "--data", str(data))
         assert killed.returncode == 0, killed.stderr
-        command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests, "--url", endpoint]
+        command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", SUITE, "--url", endpoint]
         tested = subprocess.run(command, cwd=SUITE.parents[1], capture_output=True, text=True, check=False)
         assert tested.returncode == 0, tested.stdout[-20_000:]
         connect(endpoint).create_table(**new_table("stays", "p:S"))

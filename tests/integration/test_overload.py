@@ -11,9 +11,9 @@ from botocore.config import Config
 
 from bench.harness.overload_kinds import KINDS, UNIQUE, load_tables
 from bench.harness.server import running_cluster
+from tests.support.tiers import tiered
 
 THREADS = 64
-QUICK = ("scan", "large-batch")
 
 
 @pytest.fixture(scope="module")
@@ -39,12 +39,7 @@ def burst(endpoint, kind, rounds):
     return answers
 
 
-@pytest.mark.parametrize("kind", QUICK)
-def test_a_burst_is_served(endpoint, kind):
-    assert {each["ResponseMetadata"]["HTTPStatusCode"] for each in burst(endpoint, kind, 1)} == {200}
-
-
-@pytest.mark.slow
+@pytest.mark.parametrize("rounds", tiered(slow=[1], soak=[3]))
 @pytest.mark.parametrize("kind", KINDS)
-def test_threads_of_each_kind_finish_without_an_error(endpoint, kind):
-    assert {each["ResponseMetadata"]["HTTPStatusCode"] for each in burst(endpoint, kind, 3)} == {200}
+def test_threads_of_each_kind_finish_without_an_error(endpoint, kind, rounds):
+    assert {each["ResponseMetadata"]["HTTPStatusCode"] for each in burst(endpoint, kind, rounds)} == {200}

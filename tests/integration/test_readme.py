@@ -40,7 +40,7 @@ def test_python(cluster: Cluster) -> None:
     assert item["Item"]["name"] == "Ada"
 
 
-@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed")
+@pytest.mark.skipif(shutil.which("aws") is None, reason="the AWS CLI is not installed (Debian: awscli)")
 def test_aws_cli(cluster: Cluster) -> None:
     script = (snippet("sh", "export AWS") + snippet("sh", "aws dynamodb")).replace(ENDPOINT, cluster.endpoint)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}

@@ -7,6 +7,7 @@ import io
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.support.tiers import examples
 from trizone.console.model.values import item_text, parse_item
 from trizone.dynamo.values import canonical_item
 from trizone.formats.reader import read_rows
@@ -40,7 +41,7 @@ def test_the_editor_keeps_an_item(item, as_typed):
     assert parse_item(item_text(item, ["pk"], typed=as_typed), typed=as_typed) == item
 
 
-@settings(derandomize=True, max_examples=200)
+@examples(200)
 @given(names, st.lists(st.tuples(names, items), min_size=1, max_size=2))
 def test_csv_keeps_items_and_has_no_formula_under_any_delimiter(key, rows):
     written = [item | {key: {"S": value}} for value, item in rows]

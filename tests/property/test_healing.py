@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from tests.property.worlds.healing import World
+from tests.support.tiers import tiered
 from trizone.autoadmin.plans import balance, orders, situation
 from trizone.autoadmin.plans.balance import differs
 from trizone.autoadmin.plans.health import Health, health
@@ -132,7 +133,7 @@ def _is_at_rest(world: World) -> bool:
     return held == 3 * len(world.truths)
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", tiered(range(5), slow=range(SEEDS)))
 def test_a_life_of_deaths_wipes_and_drains_ends_well(seed: int) -> None:
     life(seed)
 
@@ -159,6 +160,7 @@ MUTANTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_a_wrong_plan_is_found(mutant: str, monkeypatch: pytest.MonkeyPatch) -> None:
     module, name, wrong = MUTANTS[mutant]

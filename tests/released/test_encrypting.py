@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -46,8 +47,10 @@ def until(condition):
         time.sleep(0.005)
 
 
-def kill(node):
+def kill_while_encrypting(node):
     """The launcher starts it again."""
+    until(lambda: any(node.glob("snapshots/*-e.data")))
+    assert not (node / "encrypted").exists()
     processes = json.loads((node.parents[1] / "run.json").read_text())["processes"]
     (pid,) = (each["pid"] for each in processes if each["name"] == node.name)
     with suppress(ProcessLookupError):
@@ -64,12 +67,8 @@ def test_released_data_is_encrypted_in_place(checks, release, name, tmp_path):
     cluster = base.Cluster(ROOT / ".venv/bin/trizone", tmp_path, list(expected["regions"]), expected["secrets"])
     encrypting = ["--encryption-key-file", str(tmp_path / "data-keys"), "--set", "log_keep_seconds=2"]
     with base.running(cluster, 0, [*expected["arguments"], *encrypting]):
-        finished = []
-        for node in nodes[:2]:
-            until(lambda node=node: any(node.glob("snapshots/*-e.data")))
-            finished.append((node / "encrypted").exists())
-            kill(node)
-        assert not all(finished)
+        with ThreadPoolExecutor() as threads:  # either node may be first
+            list(threads.map(kill_while_encrypting, nodes[:2]))
         until(lambda: all((node / "encrypted").exists() for node in nodes))
     assert not plain_files(nodes)
     with base.running(cluster, 0, [*expected["arguments"], *encrypting]):

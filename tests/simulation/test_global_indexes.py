@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.scenarios.storm import Features, Plan, run_storm
+from tests.support.tiers import tiered
 
-SEEDS = range(201, 203)
+SEEDS = tiered([201], slow=[202])
 PLAN = Plan(seconds=20, pause=(0.1, 1.0), features=Features(indexed=True))
 
 
@@ -18,6 +19,7 @@ def test_an_index_equals_its_table_after_a_storm(seed: int) -> None:
     assert outcome.tally.answered >= 200
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_trace() -> None:
     plan = Plan(seconds=5, pause=(0.1, 0.8), features=Features(indexed=True))
     assert run_storm(208, plan).trace.text() == run_storm(208, plan).trace.text()

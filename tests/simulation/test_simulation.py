@@ -7,14 +7,13 @@ import pytest
 
 from tests.simulation.harness.seeds import STORM_FAILED, for_seed, fresh_seeds
 from tests.simulation.scenarios.storm import Plan, run_storm
+from tests.support.tiers import tiered
 
-FRESH = fresh_seeds(6)
-QUICK = (*STORM_FAILED[-2:], *FRESH[:3])
-SLOW = [pytest.param(seed, marks=pytest.mark.slow) for seed in (*STORM_FAILED, *FRESH) if seed not in QUICK]
+SEEDS = tiered([STORM_FAILED[-1], *fresh_seeds(1)], slow=STORM_FAILED[-5:], soak=STORM_FAILED)
 SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 
 
-@pytest.mark.parametrize("seed", [*QUICK, *SLOW])
+@pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_broken(seed: int) -> None:
     outcome = run_storm(seed, for_seed(Plan(), seed))
     assert not outcome.violations, outcome.report()
@@ -22,15 +21,14 @@ def test_nothing_promised_is_broken(seed: int) -> None:
     assert outcome.tally.answered >= 50
 
 
-@pytest.mark.parametrize("seed", [101, 102])
-def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
-    first, second = (run_storm(seed, for_seed(SHORT, seed)) for _ in range(2))
-    assert len(first.trace) > 1000
-    assert first.trace.text() == second.trace.text()
+def test_a_trace_depends_only_on_its_seed() -> None:
+    def trace(seed, plan):
+        return run_storm(seed, plan).trace.text()
 
-
-def test_another_seed_gives_another_trace() -> None:
-    assert run_storm(101, SHORT).trace.text() != run_storm(102, SHORT).trace.text()
+    encrypted = for_seed(SHORT, 101)
+    first = trace(101, encrypted)
+    assert first.count("\n") > 1000
+    assert first == trace(101, encrypted) != trace(102, encrypted)
 
 
 def test_stores_in_memory_do_as_well() -> None:

@@ -20,7 +20,7 @@ from trizone.handlers.process_sink import ProcessSink
 
 MAPPING = EventSourceMapping("id", "table/orders/stream/1", "arn:aws:lambda:eu-west-1:1:function:count")
 ACCESS = ClusterAccess("http://127.0.0.1:8123", "eu-west-1")
-needs_node = pytest.mark.skipif(shutil.which("node") is None, reason="there is no node")
+needs_node = pytest.mark.skipif(shutil.which("node") is None, reason="Node.js is not installed (Debian: nodejs)")
 
 
 class Running:

@@ -18,6 +18,8 @@ from typing import Any, TypeVar
 
 import pytest
 
+from tests.support.sources import HAS_GIT, ROOT
+
 T = TypeVar("T")
 READY = "Trizone is ready at "
 START_S = 30.0
@@ -30,11 +32,10 @@ def trizone_command(*arguments: str) -> list[str]:
 
 def version_at(commit: str, folder: Path) -> Sequence[str]:
     """Unpack a commit of this repository. Skips the test where the history is missing, as in a source archive."""
-    root = Path(__file__).parents[2]
-    archive = subprocess.run(["git", "-C", root, "archive", commit], capture_output=True, check=False)
-    if archive.returncode:
-        assert commit != os.environ.get("UPGRADE_FROM"), archive.stderr
-        pytest.skip(f"this checkout has no commit {commit}")
+    archive = HAS_GIT and subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=False)
+    if not archive or archive.returncode:
+        assert commit != os.environ.get("UPGRADE_FROM"), f"there is no commit {commit}"
+        pytest.skip("needs earlier releases: use a git clone with its whole history")
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     python = ("env", f"PYTHONPATH={folder}", sys.executable, "-P")
@@ -124,7 +125,7 @@ def isolated(script, folder):
     unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
     tools = all(map(shutil.which, ("unshare", "ip", "setpriv")))
     if not tools or subprocess.run([*unshare, "true"], capture_output=True).returncode:
-        pytest.skip("namespaces cannot be created here")
+        pytest.skip("needs namespaces: run as root on Linux, with iproute2 and util-linux")
     script = f'trizone() {{ "$PYTHON" -m trizone "$@"; }}; ip link set lo up; {script}'
     environment = {"PATH": os.environ["PATH"], "PYTHON": sys.executable, "XDG_CONFIG_HOME": str(folder)}
     command = [*unshare, "sh", "-ec", script]
@@ -140,8 +141,9 @@ def status_of(data: Path) -> dict[str, Any]:
 
 
 def pids_of(data: Path) -> dict[str, int]:
-    """Process ids by name, as status tells them; without processes that are down."""
-    return {process["name"]: process["pid"] for process in status_of(data)["processes"] if process["pid"]}
+    """Process ids by name, as the launcher has recorded them; without processes that are down."""
+    processes = json.loads((data / "run.json").read_text())["processes"]
+    return {process["name"]: process["pid"] for process in processes if process["pid"]}
 
 
 def is_alive(pid: int) -> bool:

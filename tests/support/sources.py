@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import ast
+import os
+import re
+import shutil
 import subprocess
+from collections.abc import Iterator
+from fnmatch import translate
 from functools import cache
 from pathlib import Path
 
@@ -11,14 +16,25 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("router", "storagenode", "autoadmin", "trizone")
 """The top-level folders of the source."""
 GENERATED = "trizone/cluster/wire/"
+HAS_GIT = (ROOT / ".git").exists() and shutil.which("git") is not None
 
 
 @cache
 def repository_files() -> tuple[str, ...]:
-    """Paths of all files that are, or are about to be, under version control."""
+    """Paths of all files that are, or are about to be, under version control. A source archive needs no git."""
     command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    listed = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    return tuple(sorted({path for path in listed.split("\0") if path and (ROOT / path).is_file()}))
+    listed = subprocess.check_output(command, cwd=ROOT, text=True).split("\0") if HAS_GIT else unignored_files(ROOT)
+    return tuple(sorted({path for path in listed if (ROOT / path).is_file()}))
+
+
+def unignored_files(root: Path) -> Iterator[str]:
+    """Yield the files below `root` that its .gitignore does not name. Negated patterns are not supported."""
+    patterns = [each.rstrip("/") for each in (root / ".gitignore").read_text().split()]
+    ignored = re.compile("|".join(translate(each if each[0] == "/" else f"*/{each}") for each in (".git", *patterns)))
+    for folder, folders, files in os.walk(root):
+        inside = Path(folder).relative_to(root)
+        folders[:] = [name for name in folders if not ignored.match(f"/{inside / name}")]
+        yield from (str(inside / name) for name in files if not ignored.match(f"/{inside / name}"))
 
 
 @cache
@@ -43,10 +59,19 @@ def module_of(path: str) -> str:
     return name if path.startswith("trizone/") else f"trizone.{name}"
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the statements of a tree at any depth. This skips expressions, which are most of its nodes."""
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
+@cache
 def imported_modules(module: ast.Module) -> set[str]:
     """Full names of all modules that a tree imports, wherever in it; for `from a import b` both a and a.b."""
     names: set[str] = set()
-    for node in ast.walk(module):
+    for node in statements(module):
         if isinstance(node, ast.Import):
             names.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:

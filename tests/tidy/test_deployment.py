@@ -134,7 +134,9 @@ def test_the_image_is_built_by_old_engines_too() -> None:
     assert {f"!{path}" for path in (*folders, *copied)} <= set(ignored)
 
 
-@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not here")
+@pytest.mark.skipif(
+    shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed (Debian: systemd)"
+)
 def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     unit = (ROOT / "deploy" / "systemd" / "trizone@.service").read_text()
     # It looks whether the program and the user are there.

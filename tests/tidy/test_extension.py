@@ -11,7 +11,10 @@ HEADERS = Path(sysconfig.get_path("include"))
 SOURCE = Path(__file__).parents[2] / "trizone" / "dynamo" / "_item_scan.c"
 
 
-@pytest.mark.skipif(not shutil.which("cc") or not (HEADERS / "Python.h").exists(), reason="needs cc and Python.h")
+@pytest.mark.skipif(
+    not shutil.which("cc") or not (HEADERS / "Python.h").exists(),
+    reason="needs a C compiler and Python.h (Debian: gcc, python3-dev)",
+)
 def test_the_extension_compiles_without_warnings():
     built = subprocess.run(["cc", "-fsyntax-only", "-Wall", f"-I{HEADERS}", SOURCE], capture_output=True, text=True)
     assert (built.returncode, built.stderr) == (0, "")

@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from pathlib import Path
 
 from tests.support.sources import ROOT
 
-# The generator writes its own version into its output; a newer one that generates the same is fresh.
-GENERATOR_VERSION = re.compile(
-    r"^# Protobuf Python Version: .*$|ValidateProtobufRuntimeVersion\([^)]*\)|^    \d+,$", re.MULTILINE
-)
-
 
 def _generated(folder: Path) -> dict[str, str]:
     files = [*folder.glob("*_pb2.py"), *folder.glob("*_pb2.pyi")]
-    return {file.name: GENERATOR_VERSION.sub("", file.read_text()) for file in files}
+    return {file.name: file.read_text() for file in files}
 
 
 def test_wire_is_fresh(tmp_path: Path) -> None:

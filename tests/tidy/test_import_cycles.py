@@ -3,11 +3,11 @@
 import ast
 from graphlib import CycleError, TopologicalSorter
 
-from tests.support.sources import PACKAGES, module_of, python_files, tree
+from tests.support.sources import PACKAGES, module_of, python_files, statements, tree
 
 
 def imports_of(source, modules):
-    for node in ast.walk(source):
+    for node in statements(source):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 from collections import Counter
 
-from tests.support.sources import PACKAGES, ROOT, python_files, tree
+from tests.support.sources import PACKAGES, ROOT, python_files, statements, tree
 
 SOURCE_LINES_MAX = 500
 TEST_LINES_MAX = 600
@@ -40,7 +40,7 @@ def test_no_file_is_too_long():
 
 
 def classes_in(module):
-    return {node.name: node for node in ast.walk(module) if isinstance(node, ast.ClassDef)}
+    return {node.name: node for node in statements(module) if isinstance(node, ast.ClassDef)}
 
 
 def methods_of(node, classes):

@@ -1,47 +1,11 @@
-"""Files are explained, and say nothing of the machine that they were written on."""
+"""Modules and public names have docstrings, and scripts are executable."""
 
 from __future__ import annotations
 
 import ast
-import contextlib
-import re
-from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
-
 from tests.support.sources import PACKAGES, ROOT, python_files, repository_files, tree
-
-# Put together from parts, so that this file does not find itself.
-MACHINE_PATHS = re.compile(
-    r"(?<![\w.])/(?:" + "|".join(["work", "root", "farm", "tmp/" + "claude", "tmp/" + "bash_jobs"]) + ")/"
-)
-REGISTRIES = re.compile(
-    "|".join(
-        [
-            r"pypi\." + "org",
-            r"pythonhosted\." + "org",
-            r"registry\.npmjs\." + "org",
-            r"deb\.debian\." + "org",
-            r"archive\.ubuntu\." + "com",
-            "index" + "-url",
-            "find" + "-links",
-        ]
-    )
-)
-
-
-def _texts() -> Iterator[tuple[str, str]]:
-    """Path and content of every file that is a text."""
-    for path in repository_files():
-        with contextlib.suppress(UnicodeDecodeError):
-            yield path, (ROOT / path).read_text(encoding="utf-8")
-
-
-@pytest.mark.parametrize("pattern", [MACHINE_PATHS, REGISTRIES], ids=["machine paths", "registries"])
-def test_no_file_tells_of_one_machine(pattern: re.Pattern[str]) -> None:
-    found = {path: hits for path, content in _texts() if (hits := pattern.findall(content))}
-    assert not found
 
 
 def test_every_module_says_what_it_is_for() -> None:

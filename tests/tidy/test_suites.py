@@ -2,7 +2,7 @@
 
 from tests.support.sources import imported_modules, python_files, tree
 
-SHARED = ("tests.support", "tests.support.sources", "tests.simulation.checkers", "tests.simulation.workloads")
+SHARED = ("tests.support", "tests.tiers", "tests.simulation.checkers", "tests.simulation.workloads")
 ALSO = {
     "tests/integration/": ("tests.clients.environments", "tests.support.doc_commands"),
     "tests/unit/storagenode/feeds/": ("tests.property.worlds",),

@@ -35,6 +35,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[RealCluster]:
         yield cluster
 
 
+@pytest.mark.slow
 async def test_nothing_is_acknowledged_while_both_followers_are_stopped(cluster: RealCluster) -> None:
     partitions = await cluster.whole()
     partition, pids = partitions[0], cluster.pids()
@@ -53,6 +54,7 @@ async def test_nothing_is_acknowledged_while_both_followers_are_stopped(cluster:
     await client.close()
 
 
+@pytest.mark.slow
 async def test_a_follower_that_missed_writes_does_not_lead_without_them(cluster: RealCluster) -> None:
     client = client_of(cluster)
     for number in range(MISSED_ROUNDS):

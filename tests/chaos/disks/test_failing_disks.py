@@ -80,6 +80,7 @@ async def test_a_leader_whose_log_cannot_be_synced_stops_loudly_and_comes_back(
     await client.close()
 
 
+@pytest.mark.slow
 async def test_a_leader_whose_syncs_stall_lets_another_lead(cluster: RealCluster, disk: FailingDisk) -> None:
     partition, pids = (await cluster.whole())[0], cluster.pids()
     victim, client = str(partition.leader), client_of(cluster)
@@ -97,6 +98,7 @@ async def test_a_leader_whose_syncs_stall_lets_another_lead(cluster: RealCluster
     await client.close()
 
 
+@pytest.mark.slow
 async def test_a_node_on_a_full_disk_waits_for_room_when_it_starts(cluster: RealCluster, disk: FailingDisk) -> None:
     partition, pids = (await cluster.whole())[0], cluster.pids()
     victim, client = partition.followers[0], client_of(cluster)

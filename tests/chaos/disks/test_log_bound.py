@@ -78,6 +78,7 @@ async def tuned_cluster(data: Path) -> AsyncIterator[RealCluster]:
         await cluster.stop()
 
 
+@pytest.mark.soak(minutes=4)
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_one_busy_partition_of_many_does_not_outgrow_the_log(tmp_path: Path, report: Report) -> None:

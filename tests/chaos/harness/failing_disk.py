@@ -22,7 +22,7 @@ class FailingDisk:
     def compile(self) -> None:
         """Make the library. Skips the test where there is no compiler."""
         if shutil.which("gcc") is None:
-            pytest.skip("gcc is missing: without it no disk of a real process fails on request")
+            pytest.skip("gcc is not installed (Debian: gcc)")
         command = ["gcc", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", str(self._library), str(SOURCE), "-ldl"]
         subprocess.run(command, check=True)
 

@@ -81,7 +81,7 @@ class Tracer:
     async def attach(self) -> str:
         """Begin to trace; an empty text, or why it cannot be done."""
         if (strace := shutil.which("strace")) is None:
-            return "there is no strace"
+            return "it is not installed (Debian: strace)"
         traced = ",".join(WRITES)
         options = ["-f", "-ttt", "-T", "-s", "65536", "-e", f"trace={traced}", "-o", str(self._output)]
         self._process = await asyncio.create_subprocess_exec(

@@ -27,6 +27,7 @@ def many_files():
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
+@pytest.mark.soak(minutes=35)
 @pytest.mark.slow
 @pytest.mark.timeout(0)  # it depends on the option
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads the processes' memory from /proc")

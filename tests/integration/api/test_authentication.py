@@ -318,6 +318,7 @@ def test_no_secret_is_in_the_data_directory_or_a_log(site: Site, root: dict[str,
     assert not [line for line in site.up.lines for secret in site.secrets if secret in line]
 
 
+@pytest.mark.slow
 def test_users_made_without_authentication_are_encrypted_with_the_named_key_file(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "home"))
     data, key = ("--data", str(tmp_path / "data")), tmp_path / "named.key"

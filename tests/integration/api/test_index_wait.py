@@ -158,6 +158,7 @@ def test_an_index_is_read_without_any_leader():
         assert scan(cluster.client, table, "g") == {"a"}
 
 
+@pytest.mark.soak(minutes=3)
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 def test_none_of_10_000_queries_misses_its_put_with_default_settings():

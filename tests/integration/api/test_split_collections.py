@@ -55,7 +55,9 @@ def pages(connection, query):
         body["ExclusiveStartKey"] = page["LastEvaluatedKey"]
 
 
-@pytest.mark.parametrize("count", [1_000, pytest.param(200_000, marks=[pytest.mark.slow, pytest.mark.timeout(600)])])
+@pytest.mark.parametrize(
+    "count", [1_000, pytest.param(200_000, marks=[pytest.mark.soak(minutes=3), pytest.mark.timeout(600)])]
+)
 def test_queries_return_the_same_bytes_after_splits(count):
     table = {"KeyConditionExpression": "pk = :one", "ConsistentRead": True}
     index = {"KeyConditionExpression": "kind = :one", "IndexName": "by_kind"}

@@ -82,6 +82,7 @@ def test_warm_throughput_is_updating_until_its_partitions_exist(cluster, trizone
     assert len(trizone("status", "--json", "--table", name, cluster.endpoint)["partitions"]) == 3
 
 
+@pytest.mark.slow
 def test_the_commands_on_real_processes(tmp_path, trizone):
     def completed():
         return sorted(job["subject"] for job in trizone("jobs", "--json", *data) if job["state"] == "COMPLETED")

@@ -100,6 +100,7 @@ def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
         assert contents(client, "orders") == {"a": 1}
 
 
+@pytest.mark.slow
 def test_a_repeated_restore_reports_the_time_of_the_job_that_it_finds_running(site, monkeypatch):
     async def start_and_stop(*arguments):
         await start(*arguments)

@@ -13,7 +13,7 @@ from trizone.client.target import parse_endpoint
 @pytest.fixture(scope="module")  # Playwright's event loop must end before any asynchronous test
 def browser():
     if CHROMIUM is None:
-        pytest.skip("there is no Chromium")
+        pytest.skip("Chromium is not installed (Debian: chromium)")
     expect.set_options(timeout=30_000)
     with chromium() as started:
         yield started

@@ -104,6 +104,7 @@ def test_a_table_is_created_changed_and_deleted(page, url, api):
     eventually(lambda: "made" not in api.call("ListTables")["TableNames"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [800, 1280])
 def test_long_keys_and_values_push_no_column_out_of_view(page, url, api, width):
     name, long = f"long{width}", "w" * 200
@@ -117,6 +118,7 @@ def test_long_keys_and_values_push_no_column_out_of_view(page, url, api, width):
         assert grid.evaluate("grid => grid.scrollWidth - grid.clientWidth") == 0, path
 
 
+@pytest.mark.slow
 def test_items_are_paged_queried_and_filtered(page, url, api):
     new_table(api, "paged", [key("a", n) | {"odd": {"N": str(n % 2)}} for n in range(30)])
     visit(page, f"{url}/tables/paged")
@@ -251,6 +253,7 @@ def test_an_import_reports_bad_rows(page, url, api, tmp_path):
     assert stored(api, "partly") == [key("a", 1)]
 
 
+@pytest.mark.slow
 def test_stream_records_and_hot_keys_appear_as_text(page, url, api):
     new_table(api, "watched")
     visit(page, f"{url}/tables/watched/stream")

@@ -34,6 +34,7 @@ def addresses(tmp_path_factory):
         yield up.endpoint(), up.line_with(ANNOUNCEMENT).removeprefix(ANNOUNCEMENT).partition("/enter")[0]
 
 
+@pytest.mark.slow
 def test_a_user_signs_in_and_has_only_their_own_rights(page, addresses):
     visit(page, addresses[1])
     fill(page, "Access key ID", "")

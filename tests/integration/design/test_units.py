@@ -6,12 +6,13 @@ from contextlib import closing
 import pytest
 
 from tests.support.samples.designs import predicted, sized
+from tests.support.tiers import tiered
 from trizone import Cluster
 from trizone.design import writes
 from trizone.design.cluster_runs import checked_usage, client_of, create_tables
 
 KB = 1_024
-QUICK_SEEDS = (*range(9), 21, 83)
+SEEDS = tiered([0, 3, 21, 83], slow=range(12), soak=range(200))
 PUT, GET = {"put": "thing"}, {"read": "thing", "given": "id"}
 MOVE = {"update": "thing", "set": ["a"]}
 
@@ -128,9 +129,7 @@ def random_read(choose, keys, indexes):
     return pattern | (choose.choice([{}, {"index": choose.choice(sorted(indexes))}]) if indexes else {})
 
 
-@pytest.mark.parametrize(
-    "seed", [each if each in QUICK_SEEDS else pytest.param(each, marks=pytest.mark.slow) for each in range(200)]
-)
+@pytest.mark.parametrize("seed", SEEDS)
 def test_generated_designs(checked, seed):
     prediction, actual = checked(random_design(seed), split=seed % 4 == 3)
     assert actual == prediction

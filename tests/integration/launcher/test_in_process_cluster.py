@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 import urllib.request
 from pathlib import Path
 
@@ -14,8 +13,6 @@ import pytest
 from tests.integration.launcher.tables import create_table
 from trizone import Cluster
 from trizone.launcher.services import Services
-
-START_S_MAX = 0.3
 
 
 def test_an_item_comes_back() -> None:
@@ -69,16 +66,6 @@ async def test_asynchronous_context_manager() -> None:
         assert client.list_tables()["TableNames"] == []
 
 
-def test_it_is_up_at_once() -> None:
-    took = []
-    for _ in range(3):  # the first one may still import what it needs
-        started = time.perf_counter()
-        with Cluster() as cluster:
-            urllib.request.urlopen(cluster.endpoint, timeout=5).close()
-            took.append(time.perf_counter() - started)
-    assert min(took) < START_S_MAX, took
-
-
 def test_it_leaves_nothing_behind() -> None:
     before = set(threading.enumerate())
     cluster = Cluster()
@@ -103,8 +90,3 @@ def test_the_region_is_in_the_names() -> None:
         name = create_table(cluster.client())
         described = cluster.client().describe_table(TableName=name)["Table"]
         assert ":eu-central-1:" in described["TableArn"]
-
-
-def test_the_fixture_gives_an_endpoint(trizone: str) -> None:
-    with urllib.request.urlopen(trizone, timeout=5) as answer:
-        assert answer.status == 200

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import socket
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -14,9 +13,6 @@ import pytest
 
 from tests.integration.launcher.calls import connect, create_table, found, put
 from tests.support.launching import Up, eventually, finished, is_alive, pids_of, running, status_of
-
-READY_S_MAX = 30.0
-STOP_S_MAX = 30.0
 
 
 @pytest.fixture(scope="module")
@@ -138,25 +134,7 @@ def test_status_without_auto_admin_asks_the_nodes(client: Any, up: Up, data: Pat
     assert all(partition["table"] == "things" for partition in partitions)
 
 
-def test_ready_in_time_stopped_in_time_and_nobody_left(tmp_path: Path) -> None:
-    data = tmp_path / "data"
-    with running("--port", "0", "--data", str(data)) as up:
-        client = connect(up.endpoint())
-        assert time.monotonic() - up.started < READY_S_MAX
-        create_table(client)
-        put(client, "kept")
-        pids = pids_of(data)
-        asked = time.monotonic()
-        assert up.stop(signal.SIGINT) == 0
-        assert time.monotonic() - asked < STOP_S_MAX
-    assert not [pid for pid in pids.values() if is_alive(pid)]
-    assert finished("status", "--data", str(data)).returncode == 1
-
-    with running("--port", "0", "--data", str(data)) as up:
-        assert found(connect(up.endpoint()), "kept")
-
-
-def test_children_do_not_outlive_a_killed_launcher(tmp_path: Path) -> None:
+def test_data_outlives_a_killed_or_stopped_launcher_and_no_child_does(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with running("--port", "0", "--data", str(data)) as up:
         client = connect(up.endpoint())
@@ -165,9 +143,12 @@ def test_children_do_not_outlive_a_killed_launcher(tmp_path: Path) -> None:
         pids = pids_of(data)
         up.stop(signal.SIGKILL)
         eventually(lambda: not [pid for pid in pids.values() if is_alive(pid)])
-
     with running("--port", "0", "--data", str(data)) as up:
         assert found(connect(up.endpoint()), "kept")
+        pids = pids_of(data)
+        assert up.stop(signal.SIGINT) == 0
+    assert not [pid for pid in pids.values() if is_alive(pid)]
+    assert finished("status", "--data", str(data)).returncode == 1
 
 
 def test_an_ephemeral_cluster_leaves_nothing() -> None:

@@ -64,6 +64,7 @@ def test_the_fixtures_work(tmp_path):
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.slow
 def test_a_cluster_survives_faults_its_launchers_death_and_a_reboot(tmp_path, monkeypatch):
     data = tmp_path / "data"
     data.mkdir()

@@ -26,6 +26,7 @@ def trizone(capsys):
     return run
 
 
+@pytest.mark.slow
 def test_throttling_is_switched_while_the_cluster_runs_and_stays_so_after_a_restart(trizone, tmp_path):
     data = ("--data", str(tmp_path))
     options = (*data, "--port", "0", "--throttling", "dynamodb", "--set", "log_segment_bytes=1048576")

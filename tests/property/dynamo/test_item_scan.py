@@ -12,7 +12,9 @@ from tests.support.samples.value_strategies import written_items
 from trizone.dynamo import item, item_scan, values
 from trizone.dynamo.errors import ApiError
 
-compiled = pytest.importorskip("trizone.dynamo._item_scan", reason="Trizone was installed without a compiler")
+compiled = pytest.importorskip(
+    "trizone.dynamo._item_scan", reason="install a C compiler, then run tools/install develop"
+)
 
 _tags = st.sampled_from([*sorted(values.TYPES), "", "S\0", "é"])
 _json = st.recursive(

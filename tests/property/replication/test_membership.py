@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.property.worlds.membership import MembershipWorld, storm
+from tests.support.tiers import tiered
 from trizone.replication.membership import Membership
 
 
@@ -35,13 +36,13 @@ def check(seed: int, size: int, *, trims: bool) -> Membership:
 
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", tiered([0], slow=[1]))
 def test_members_come_and_go(seed: int, size: int, trims: bool) -> None:
     """Safety after every event, and progress once the faults end, whoever the members are by then."""
     assert check(seed, size, trims=trims).version > 3, "too few changes for the checks to mean anything"
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("trims", [False, True])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(3000, 3080))

@@ -7,18 +7,19 @@ from collections.abc import Callable
 import pytest
 
 from tests.property.worlds.replication import FAULTS, World, storm
+from tests.support.tiers import tiered
 
 LEASE_FAULTS = ("rumour", "hand over", "freeze")
 
 
 @pytest.mark.parametrize("size", [3, 5])
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", tiered(range(2), slow=range(5)))
 def test_storm_then_calm(seed: int, size: int) -> None:
     """Nothing acknowledged is lost, nobody reads the past; when the faults end, all replicas soon agree and go on."""
     check_storm_then_calm(seed, size, FAULTS)
 
 
-@pytest.mark.parametrize("seed", range(100, 105))
+@pytest.mark.parametrize("seed", tiered([100, 101], slow=range(102, 105)))
 def test_leases_alone(seed: int) -> None:
     """Leaders are replaced while their lease runs, so that only the waiting of the next one keeps reads true."""
     check_storm_then_calm(seed, 3, LEASE_FAULTS)
@@ -30,14 +31,14 @@ def trims(world: World) -> None:
 
 
 @pytest.mark.parametrize("size", [3, 5])
-@pytest.mark.parametrize("seed", range(200, 204))
+@pytest.mark.parametrize("seed", tiered([200, 201], slow=[202, 203]))
 def test_snapshots(seed: int, size: int) -> None:
     """Logs are trimmed, followers fall behind, states get lost: snapshots bring all of it back."""
     world = check_storm_then_calm(seed, size, (*FAULTS, "machine", "isolate"), trims)
     assert world.installs, "nobody needed a snapshot"
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(2000, 2100))
 def test_many_snapshots(seed: int, size: int) -> None:
@@ -45,7 +46,7 @@ def test_many_snapshots(seed: int, size: int) -> None:
     check_storm_then_calm(seed, size, (*FAULTS, "machine", "isolate"), trims)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("faults", [FAULTS, LEASE_FAULTS], ids=["all", "leases"])
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(1000, 1060))

@@ -166,6 +166,7 @@ MUTANTS: list[Mutant] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
 def test_a_broken_rule_is_noticed(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     """Some history among the first few shows it, by a check or by an assertion of the core itself."""

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import orjson
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.fakes.gateway import HTTP_WORDS, gateway
 from tests.support.fakes.router_http import Client, post
 from tests.support.operations import TARGETS
+from tests.support.tiers import examples
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.shapes.model import model
 
@@ -35,7 +36,7 @@ json_objects = st.dictionaries(st.sampled_from(KNOWN), json_values, max_size=8)
 
 
 @given(st.lists(st.sampled_from(HTTP_WORDS) | st.binary(max_size=20), max_size=12), st.integers(1, 50))
-@settings(max_examples=400, deadline=None)
+@examples(400)
 def test_any_bytes(words: list[bytes], piece: int) -> None:
     client = Client(handle=gateway().handle, headers_max=200, body_max=50)
     data = b"".join(words)
@@ -47,7 +48,7 @@ def test_any_bytes(words: list[bytes], piece: int) -> None:
 
 
 @given(st.lists(st.binary(max_size=30), min_size=1, max_size=5), st.integers(1, 40))
-@settings(max_examples=200, deadline=None)
+@examples(200)
 def test_requests_are_the_same_however_they_are_cut(bodies: list[bytes], piece: int) -> None:
     client = Client()
     data = b"".join(post(body) for body in bodies)
@@ -66,7 +67,7 @@ def answered(target: bytes, body: bytes) -> HttpResponse:
 
 
 @given(st.sampled_from(TARGETS), json_values)
-@settings(max_examples=400, deadline=None)
+@examples(400)
 def test_any_json(target: bytes, body: Any) -> None:
     answer = answered(target, orjson.dumps(body, option=orjson.OPT_NON_STR_KEYS) if _fits(body) else b"{")
     assert answer.status in (200, 400)
@@ -74,7 +75,7 @@ def test_any_json(target: bytes, body: Any) -> None:
 
 
 @given(st.sampled_from(TARGETS), json_objects)
-@settings(max_examples=800, deadline=None)
+@examples(800)
 def test_any_members(target: bytes, body: dict[str, Any]) -> None:
     answer = answered(target, orjson.dumps(body) if _fits(body) else b"{")
     assert answer.status in (200, 400)
@@ -84,7 +85,7 @@ def test_any_members(target: bytes, body: dict[str, Any]) -> None:
 
 
 @given(st.sampled_from(TARGETS), st.binary(max_size=40))
-@settings(max_examples=200, deadline=None)
+@examples(200)
 def test_any_body(target: bytes, body: bytes) -> None:
     assert answered(target, body).status in (200, 400)
 

@@ -7,12 +7,13 @@ from functools import cache
 from typing import Any
 
 import orjson
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from tests.support.fakes.gateway import NoNodes, Unchangeable, gateway_of
 from tests.support.fakes.router_plans import TABLES
 from tests.support.operations import BUILT
+from tests.support.tiers import examples
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.router.shapes.model import model
 
@@ -125,7 +126,7 @@ requests = st.sampled_from(BUILT).flatmap(lambda operation: st.tuples(st.just(op
 
 @given(requests, st.booleans())
 @example(("UntagResource", {"ResourceArn": NAMES[-1], "TagKeys": ["a"]}), True)
-@settings(max_examples=600, deadline=None)
+@examples(600)
 def test_almost_right_requests(request: tuple[str, Any], empty: bool) -> None:
     answer = asyncio.run(answered(*request, empty))
     assert answer.status in (200, 400, 503), answer.body

@@ -6,14 +6,15 @@ from random import Random
 from typing import Any, cast
 
 import pytest
-from hypothesis import Phase, given, settings
+from hypothesis import Phase, given
 from hypothesis import strategies as st
 
 from tests.property.worlds.indexes import STEPS, TOPOLOGY, World, shrink_limits, split_world
+from tests.support.tiers import examples, tiered
 from trizone.cluster.catalog.topology import Topology
 
 
-@settings(deadline=None, max_examples=50, phases=(Phase.explicit, Phase.reuse, Phase.generate))
+@examples(50, phases=(Phase.explicit, Phase.reuse, Phase.generate))
 @given(st.integers(0, 1 << 64))
 def test_an_index_equals_its_table(seed: int) -> None:
     dice = Random(seed)
@@ -27,7 +28,7 @@ def test_an_index_equals_its_table(seed: int) -> None:
         assert world.is_right()
 
 
-@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1_000), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", tiered([range(40)], soak=[range(40, 1_000)]))
 def test_an_index_equals_its_table_while_both_split(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
     splits = 0
     for seed in seeds:

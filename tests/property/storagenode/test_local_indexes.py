@@ -8,11 +8,12 @@ from contextlib import contextmanager
 from typing import TypeAlias
 
 import msgspec
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.simulation.checkers.local_indexes import index_differences, recomputed
 from tests.support.samples.partition import INDEXED, Leader, item
+from tests.support.tiers import examples
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.keys import HASH_SIZE
@@ -72,7 +73,7 @@ def do(leader: Leader, write: Write) -> storage_pb2.WriteReply:
     return decision.reply
 
 
-@settings(max_examples=80, deadline=None)
+@examples(80)
 @given(writes, st.integers(1, 5))
 def test_indexes_equal_their_table(done: list[Write], group: int) -> None:
     with stores() as (lmdb, memory):

@@ -8,10 +8,11 @@ from itertools import pairwise
 from random import Random
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.tiers import examples
 from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import MEMBERSHIP as MEMBERSHIP_ENTRY
@@ -241,13 +242,13 @@ def open_log(disk: Disk, *, machine_crashed: bool) -> tuple[NodeLog, Recovered]:
     return NodeLog.open(disk, "log", machine_crashed=machine_crashed, segment_bytes=SEGMENT)
 
 
-@settings(max_examples=60, deadline=None)
+@examples(60)
 @given(seeds)
 def test_every_flushed_record_comes_back_and_nothing_else(seed: int) -> None:
     use_and_crash(seed, trims=False)
 
 
-@settings(max_examples=100, deadline=None)
+@examples(100)
 @given(seeds)
 @example(3164)  # a membership came back whose entry was replaced, as only the checkpoint still knew of it
 def test_a_trimmed_log_forgets_nothing_but_what_snapshots_cover(seed: int) -> None:
@@ -303,7 +304,7 @@ def frames_on(disk: SimulatedDisk) -> list[tuple[str, int, int]]:
     return found
 
 
-@settings(max_examples=60, deadline=None)
+@examples(60)
 @given(seeds)
 def test_after_a_crash_of_the_machine_a_flipped_bit_in_any_frame_but_the_last_is_found(seed: int) -> None:
     random = Random(seed)
@@ -317,7 +318,7 @@ def test_after_a_crash_of_the_machine_a_flipped_bit_in_any_frame_but_the_last_is
     assert caught.value.segment in (damaged, damaged + 1)
 
 
-@settings(max_examples=60, deadline=None)
+@examples(60)
 @given(seeds)
 def test_after_a_kill_a_flipped_bit_in_any_frame_but_the_last_is_found_or_harmless(seed: int) -> None:
     random = Random(seed)
@@ -333,7 +334,7 @@ def test_after_a_kill_a_flipped_bit_in_any_frame_but_the_last_is_found_or_harmle
     assert found == expected
 
 
-@settings(max_examples=60, deadline=None)
+@examples(60)
 @given(seeds)
 def test_a_flipped_bit_in_the_last_frame_loses_at_most_that_frame(seed: int) -> None:
     random = Random(seed)

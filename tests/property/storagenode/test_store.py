@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from itertools import accumulate, islice
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.tiers import examples
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
@@ -42,7 +43,7 @@ def expected(rows: dict[bytes, bytes], start: bytes, end: bytes, *, reverse: boo
     )
 
 
-@settings(max_examples=80, deadline=None)
+@examples(80)
 @given(batches, ranges)
 def test_stores_equal_a_dict(
     writes: list[dict[bytes, bytes | None]], scans: list[tuple[bytes, bytes, bool, int]]
@@ -65,7 +66,7 @@ def test_stores_equal_a_dict(
             assert {key: store.get(key) for key in rows} == rows
 
 
-@settings(max_examples=40, deadline=None)
+@examples(40)
 @given(batches, item_keys)
 def test_a_batch_that_fails_leaves_the_store_as_it_was(writes: list[dict[bytes, bytes | None]], key: bytes) -> None:
     too_long = b"k" * layout.KEY_BYTES_MAX
@@ -84,7 +85,7 @@ def test_a_batch_that_fails_leaves_the_store_as_it_was(writes: list[dict[bytes, 
             assert (list(store.scan(b"", b"")), store.applied(), store.meta(SCHEMA)) == (before, applied, None)
 
 
-@settings(max_examples=40, deadline=None)
+@examples(40)
 @given(
     st.lists(
         st.lists(st.tuples(st.integers(0, 2**64 - 1), st.integers(0, 3)), min_size=1, max_size=5),

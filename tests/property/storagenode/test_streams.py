@@ -6,10 +6,11 @@ from random import Random
 
 import msgspec
 import pytest
-from hypothesis import Phase, given, settings
+from hypothesis import Phase, given
 from hypothesis import strategies as st
 
 from tests.support.samples.partition import NOW_MS, Leader, item, key, put
+from tests.support.tiers import examples
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.table import TableStream
@@ -200,7 +201,7 @@ def _comparable(changes: list[Change]) -> list[tuple[str, int, list[tuple[Item |
     return [(*place, sorted(images, key=repr)) for place, images in grouped.items()]
 
 
-@settings(deadline=None, max_examples=40, phases=(Phase.explicit, Phase.reuse, Phase.generate))
+@examples(40, phases=(Phase.explicit, Phase.reuse, Phase.generate))
 @given(st.integers(0, 1 << 64))
 def test_streams_tell_history(seed: int) -> None:
     dice = Random(seed)

@@ -9,11 +9,12 @@ from itertools import count
 from random import Random
 from typing import TypeAlias
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.samples.partition import Leader, item
 from tests.support.samples.transactions import MISSING, PRESENT, add, check, delete, finish, prepare, put, transact
+from tests.support.tiers import examples
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.storage import layout
@@ -144,7 +145,7 @@ class World:
         return found
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(
     transactions=st.lists(TRANSACTIONS, min_size=1, max_size=6),
     writes=st.lists(st.tuples(PLACES, STEPS), max_size=6),

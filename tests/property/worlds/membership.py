@@ -8,7 +8,7 @@ long as a majority of every set of voters that may count is left.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 from itertools import count
 
 from tests.property.worlds.replication import FAULTS, Node, World
@@ -20,6 +20,7 @@ from trizone.replication.messages import MEMBERSHIP
 
 MEMBERSHIP_FAULTS = (*FAULTS, "lose")
 VOTERS_MAX = 4
+_encoded = lru_cache(Membership.encode)
 
 
 class MembershipWorld(World):
@@ -150,7 +151,7 @@ class MembershipWorld(World):
         history = member.replica.history
         if history.position >= member.replica.first_position:
             entry = member.log[history.position - 1] if history.position <= len(member.log) else None
-            if entry is None or entry.kind != MEMBERSHIP or entry.payload != history.current.encode():
+            if entry is None or entry.kind != MEMBERSHIP or entry.payload != _encoded(history.current):
                 self.fail(f"node {node.number} has a membership that its log does not hold")
 
     def storm(self) -> None:

@@ -71,6 +71,7 @@ class Node:
             self.offset = world.random.uniform(0, 1000)
         self.disk.restore()
         self.incarnation += 1
+        world.unchecked.add(self.number)
         self.leads = {peer: LeaderBeats(self.incarnation << 32) for peer in self.peers}
         self.follows = {peer: FollowerBeats(world.timing, world.random) for peer in self.peers}
         self.lane_busy: dict[int, int] = {}
@@ -112,6 +113,7 @@ class Node:
             if self.world.time < self.frozen_until:
                 self.world.after(self.frozen_until - self.world.time, happen)
                 return
+            self.world.unchecked.add(self.number)
             what()
             self.after_event()
 
@@ -319,6 +321,8 @@ class World:
         self.acknowledged = 0
         self.lost_disks: dict[int, Disk] = {}
         """What replicas held that are gone for good: who is gone does not vote for anybody either."""
+        self.unchecked: set[int] = set()
+        """The nodes that have run since the last check. No other node's state can have changed."""
         self.nodes: dict[int, Node] = {}
         for number in self.numbers:
             self.nodes[number] = Node(self, number, founder=number <= size)
@@ -475,7 +479,8 @@ class World:
 
     def check(self) -> None:
         """Everything that can be seen from outside at this moment."""
-        for node in self.nodes.values():
+        while self.unchecked:
+            node = self.nodes[self.unchecked.pop()]
             if node.member is not None:
                 self._check_node(node, node.member)
         self._check_leases()

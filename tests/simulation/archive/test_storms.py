@@ -10,6 +10,7 @@ import pytest
 
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.backups import BackupsPlan, run_backup_storm, run_copies
+from tests.support.tiers import tiered
 from trizone.autoadmin.archive.changes import ChangeCopy
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.folder import TableFolder
@@ -37,9 +38,7 @@ MUTANTS = {
 }
 
 
-@pytest.mark.parametrize(
-    "seed", [10, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 25) if seed != 10)]
-)
+@pytest.mark.parametrize("seed", tiered(slow=[10], soak=range(3, 25)))
 def test_restores_match_the_history_under_all_faults(seed):
     outcome = run_backup_storm(seed)
     assert not outcome.violations, outcome.report()
@@ -47,11 +46,10 @@ def test_restores_match_the_history_under_all_faults(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_broken_rule_is_found(name):
+def test_a_broken_rule_is_found(name, mutant_seeds):
     target, broken = MUTANTS[name]
-    outcomes = (run_backup_storm(seed, CALM, partial(patch, f"trizone.{target}", broken)) for seed in range(1, 31))
+    outcomes = (run_backup_storm(seed, CALM, partial(patch, f"trizone.{target}", broken)) for seed in mutant_seeds(30))
     found = next((outcome for outcome in outcomes if outcome.violations), None)
     assert found is not None
     print(found.seed, found.violations[0])
@@ -114,9 +112,7 @@ def _patched(patches):
         yield
 
 
-@pytest.mark.parametrize(
-    "seed", [3, 20, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (*range(4, 41), 940158) if seed != 20)]
-)
+@pytest.mark.parametrize("seed", tiered([3, 20], slow=[*range(4, 8), 940158], soak=range(8, 41)))
 def test_each_copy_of_a_cluster_restores_its_own_history(seed):
     outcome = run_copies(seed)
     assert not outcome.violations, outcome.report()
@@ -124,10 +120,9 @@ def test_each_copy_of_a_cluster_restores_its_own_history(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", HISTORY_MUTANTS)
-def test_a_broken_rule_of_histories_is_found(name):
-    outcomes = (run_copies(seed, partial(_patched, HISTORY_MUTANTS[name])) for seed in range(1, 101))
+def test_a_broken_rule_of_histories_is_found(name, mutant_seeds):
+    outcomes = (run_copies(seed, partial(_patched, HISTORY_MUTANTS[name])) for seed in mutant_seeds(100))
     found = next((outcome for outcome in outcomes if outcome.violations), None)
     assert found is not None
     print(found.seed, found.violations[0])

@@ -11,6 +11,7 @@ import pytest
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.tiers import tiered
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.router.jobs.runner import TAKEOVER_S
 
@@ -109,7 +110,7 @@ def run(story, seed=1, auto_admins=1):
     run_virtual(whole())
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 8))])
+@pytest.mark.parametrize("seed", tiered([1], soak=range(2, 8)))
 @pytest.mark.parametrize("fault", ["router", "auto-admin", "nodes", "power", "cut", "store"])
 def test_every_item_is_imported_and_exported_once_despite_a_fault(fault, seed):
     async def story(world):

@@ -20,6 +20,7 @@ from tests.simulation.scenarios.founding import (
     until,
 )
 from tests.simulation.scenarios.scenario import make_table
+from tests.support.tiers import tiered
 from trizone.autoadmin.catalog import changes
 from trizone.cluster.features import Feature
 from trizone.replication.elections import Elections
@@ -27,7 +28,7 @@ from trizone.storagenode.replicas import registry
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
 
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 11))]
+SEEDS = tiered([1], soak=range(2, 11))
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -76,10 +76,10 @@ async def stall(cluster, seconds):
         node.process.resume()
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "partitions", "step_seconds"),
-    [(1, 600, 0.00075), pytest.param(1000, 3, 0.00015, marks=pytest.mark.slow)],
+    [(1, 600, 0.00075), pytest.param(1000, 3, 0.00015, marks=pytest.mark.soak)],
     ids=["600 partitions on slow nodes", "1000 tables"],
 )
 def test_leaders_return_after_a_stall_a_death_and_a_restart(tables, partitions, step_seconds):

@@ -12,6 +12,7 @@ from tests.simulation.harness.linked_regions import EAST, WEST
 from tests.simulation.harness.linked_regions import run as run_regions
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.scenarios.scenario import started
+from tests.support.tiers import tiered
 from trizone.cluster.catalog.jobs import JOBS
 
 KEYS = {
@@ -19,7 +20,7 @@ KEYS = {
     "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
     "BillingMode": "PAY_PER_REQUEST",
 }
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 6))]
+SEEDS = tiered([1], soak=range(2, 6))
 
 
 async def call(world, operation, **body):

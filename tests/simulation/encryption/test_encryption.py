@@ -11,6 +11,7 @@ from tests.simulation.encryption.stories import STORIES, restart, tell, until
 from tests.simulation.harness.seeds import ENCRYPTION_FAILED, fresh_seeds
 from tests.simulation.mutants.encryption import CALM, CHANGING, MUTANTS
 from tests.simulation.scenarios.encryption import run_encryption
+from tests.support.tiers import tiered
 
 
 @pytest.mark.parametrize("story", STORIES)
@@ -18,10 +19,7 @@ def test_story(story):
     tell(story)
 
 
-@pytest.mark.parametrize(
-    "seed",
-    [*fresh_seeds(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in (*ENCRYPTION_FAILED, *range(1, 21)))],
-)
+@pytest.mark.parametrize("seed", tiered(fresh_seeds(1), slow=ENCRYPTION_FAILED, soak=range(1, 21)))
 def test_no_guarantee_is_broken(seed):
     outcome = run_encryption(seed)
     assert not outcome.violations, outcome.report()
@@ -45,8 +43,7 @@ def test_without_its_mutant_a_plan_finds_nothing(plan):
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", tiered(slow=[0], soak=[1, 2]))
 def test_plain_entries_go_soon_after_their_retention_under_load(seed):
     async def story(made):
         cluster, now = made.cluster, asyncio.get_running_loop().time

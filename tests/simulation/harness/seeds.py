@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import subprocess
-import time
 from dataclasses import replace
-from pathlib import Path
 from typing import Final, TypeVar
+
+from tests.support.sources import HAS_GIT, ROOT
 
 Plan = TypeVar("Plan")
 
@@ -47,7 +47,6 @@ _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204
 
 _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
-_ROOT: Final = Path(__file__).resolve().parents[3]
 
 
 def for_seed(plan: Plan, seed: int) -> Plan:
@@ -58,14 +57,15 @@ def for_seed(plan: Plan, seed: int) -> Plan:
 def fresh_seeds(count: int) -> range:
     """Seeds that hardly any run before had, and all processes of this one have.
 
-    They follow from the commit, so that a commit's outcome is the same everywhere; from the day where there is no
-    repository; or from the environment variable TRIZONE_FRESH_SEED, the first of them.
+    They follow from the commit, so that a commit's outcome is the same everywhere. A source archive always has the
+    same ones. The environment variable TRIZONE_FRESH_SEED names another first seed.
     """
     given = os.environ.get(_SEED_VARIABLE)
     if given:
         return range(int(given), int(given) + count)
-    asked = subprocess.run(["git", "rev-parse", "HEAD"], cwd=_ROOT, capture_output=True, text=True, check=False)
-    commit = asked.stdout.strip()
-    number = int(commit[:8], 16) if asked.returncode == 0 and commit else int(time.time()) // 86_400
+    commit = (
+        HAS_GIT and subprocess.run(["git", "rev-parse", "--revs-only", "HEAD"], cwd=ROOT, capture_output=True).stdout
+    )
+    number = int(commit[:8], 16) if commit else 0
     first = _FRESH_FROM + number * 100
     return range(first, first + count)

@@ -54,6 +54,7 @@ def run(story, write_units, **settings):
     run_virtual(whole())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cause", "throttling"), [("heat", "dynamodb"), ("cpu", "off")])
 def test_twenty_hot_keys_of_one_partition_are_spread_over_two_leaders(cause, throttling, monkeypatch):
     uses = iter([CpuUse(0.9, 0.1), CpuUse(0.2, 0.8), CpuUse(0.2, 0.8)])  # the first node leads the first partition

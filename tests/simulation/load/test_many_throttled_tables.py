@@ -49,7 +49,6 @@ async def admitted_units():
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_each_of_1000_tables_gets_its_budget_and_reports_all_its_units():
     admitted, minutes = run_virtual(admitted_units())
     assert (min(admitted.values()), max(admitted.values())) == pytest.approx((UNITS * SECONDS,) * 2, rel=0.05)

@@ -13,13 +13,14 @@ from tests.simulation.harness.seeds import OVERLOAD_FAILED
 from tests.simulation.scenarios.overload import KINDS, run_overload
 from tests.support.simulated.process import Process
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.tiers import tiered
 from trizone.cluster.requests import executor
 from trizone.router.http import fair_queue
 from trizone.storagenode.requests import RouterConnection
 from trizone.storagenode.serving.backlog import Backlog
 
 SCANS, LARGE_PUTS = 0, 1
-SLOW_SEEDS = (*range(LARGE_PUTS, 4 * len(KINDS)), *OVERLOAD_FAILED)
+SEEDS = tiered([SCANS], slow=(*range(len(KINDS)), *OVERLOAD_FAILED), soak=range(4 * len(KINDS)))
 
 
 @contextmanager
@@ -43,18 +44,19 @@ def read_for_nobody():
         yield
 
 
-@pytest.mark.parametrize("seed", [SCANS, *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
+@pytest.mark.parametrize("seed", SEEDS)
 def test_successful_work_levels_off(seed):
     outcome = run_overload(seed)
     assert not outcome.violations, outcome.report()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "seed", "finding"),
     [
         (take_slowness_for_silence, SCANS, "successful requests a second"),
-        pytest.param(queue_without_bound, LARGE_PUTS, "MB of requests at once", marks=pytest.mark.slow),
-        pytest.param(read_for_nobody, SCANS, "after it", marks=pytest.mark.slow),
+        (queue_without_bound, LARGE_PUTS, "MB of requests at once"),
+        (read_for_nobody, SCANS, "after it"),
     ],
 )
 def test_a_broken_rule_is_found(mutant, seed, finding):

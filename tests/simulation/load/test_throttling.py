@@ -65,6 +65,7 @@ def run(story, write_units, partitions=1, routers=1, auto_admins=1, **settings):
     run_virtual(whole())
 
 
+@pytest.mark.slow
 def test_a_table_starts_with_one_second_and_saves_at_most_300_which_one_partition_may_use():
     async def story(orders):
         assert 10 <= await orders.load(1, 40, 1) < 20, "three nodes may overspend until all have reported"
@@ -98,7 +99,8 @@ def test_a_large_item_leaves_a_debt_that_outlasts_auto_admin_and_spares_its_own_
     run(story, 10)
 
 
-@pytest.mark.parametrize("hot_tenths", [pytest.param(0, marks=pytest.mark.slow), 7])
+@pytest.mark.slow
+@pytest.mark.parametrize("hot_tenths", [0, 7])
 def test_ten_routers_stay_within_the_budget_with_and_without_auto_admin(hot_tenths):
     def key(number):
         return "hot" if number % 10 < hot_tenths else None

@@ -6,7 +6,7 @@ clocks that step.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Final
 from unittest.mock import patch
@@ -155,11 +155,11 @@ def late_copies_are_taken() -> Iterator[None]:
         yield
 
 
-def seeds_until_found(name: str, seeds: Sequence[int]) -> tuple[int, str] | None:
-    """How many of these seeds it took to find the mutant, and by what; None when none did."""
+def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
+    """Return the first of these seeds that finds the mutant, or None."""
     mutate: Callable[[], AbstractContextManager[object]] = REGION_MUTANTS[name]
-    for number, seed in enumerate(seeds, 1):
+    for seed in seeds:
         outcome = run_regions(seed, REGION_PLANS[name], mutate)
         if outcome.violations:
-            return number, outcome.violations[0]
+            return seed
     return None

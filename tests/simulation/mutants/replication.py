@@ -8,7 +8,7 @@ seeds suffice.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import wraps
 from typing import Any, Final, TypeAlias
@@ -430,10 +430,10 @@ def give_every_try_an_id_of_its_own() -> Iterator[None]:
         yield
 
 
-def seeds_until_found(name: str, seeds: Sequence[int]) -> tuple[int, str] | None:
-    """How many of these seeds it took to find the mutant, and by what; None when none did."""
-    for number, seed in enumerate(seeds, 1):
+def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
+    """Return the first of these seeds that finds the mutant, or None."""
+    for seed in seeds:
         outcome = run_storm(seed, PLANS[name], MUTANTS[name])
         if outcome.violations:
-            return number, outcome.violations[0]
+            return seed
     return None

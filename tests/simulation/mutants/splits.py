@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -60,12 +60,12 @@ def mutant(plan, symptom, **changes):
     return register
 
 
-def seeds_until_found(name: str, seeds: Sequence[int]) -> int | None:
-    """How many of these seeds it took to see the mutant's symptom; None if none showed it."""
+def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
+    """Return the first of these seeds that finds the mutant, or None."""
     mutate, plan, symptom = MUTANTS[name]
-    for number, seed in enumerate(seeds, 1):
+    for seed in seeds:
         if any(symptom in text for text in run_splits(seed, plan, mutate).violations):
-            return number
+            return seed
     return None
 
 

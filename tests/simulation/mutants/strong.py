@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Iterable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -144,10 +144,10 @@ STRONG_MUTANTS: Final = {
 }  # fmt: skip
 
 
-def seeds_until_found(name: str, seeds: Sequence[int]) -> tuple[int, str] | None:
-    """How many of these seeds it took to find the mutant, and by what; None when none did."""
+def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
+    """Return the first of these seeds that finds the mutant, or None."""
     edit = STRONG_MUTANTS[name]
-    for number, seed in enumerate(seeds, 1):
-        if violations := run_strong(seed, edit.plan, edit.applied).violations:
-            return number, violations[0]
+    for seed in seeds:
+        if run_strong(seed, edit.plan, edit.applied).violations:
+            return seed
     return None

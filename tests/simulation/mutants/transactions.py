@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Final
 from unittest.mock import patch
@@ -32,11 +32,11 @@ _SLOW: Final = Plan(seconds=20, clients=8, think=(0.0, 0.05), weights={"slow way
 PLANS: Final[dict[str, Plan]] = {"reads_of_one_look": _SLOW, "reads_that_ignore_marks": _SLOW}
 
 
-def seeds_until_found(name: str, seeds: Sequence[int]) -> int | None:
-    """How many of these seeds it took to find the mutant; None when none did."""
-    for number, seed in enumerate(seeds, 1):
+def finding_seed(name: str, seeds: Iterable[int]) -> int | None:
+    """Return the first of these seeds that finds the mutant, or None."""
+    for seed in seeds:
         if run_bank(seed, PLANS.get(name, _DEFAULT), MUTANTS[name]).violations:
-            return number
+            return seed
     return None
 
 

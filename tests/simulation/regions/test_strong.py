@@ -5,21 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import STRONG_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.strong import STRONG_MUTANTS, seeds_until_found
+from tests.simulation.mutants.strong import STRONG_MUTANTS, finding_seed
 from tests.simulation.scenarios.strong import StrongPlan, draw_strong, run_strong
+from tests.support.tiers import tiered
 
-SEEDS = range(1, 31)
 
-
-@pytest.mark.parametrize("seed", fresh_seeds(2))
+@pytest.mark.parametrize("seed", tiered(fresh_seeds(1), slow=STRONG_FAILED, soak=range(1, 21)))
 def test_the_invariants_hold(seed):
-    outcome = run_strong(seed, for_seed(draw_strong(seed), seed))
-    assert not outcome.violations, outcome.report()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", sorted({*STRONG_FAILED, *range(1, 21)}))
-def test_the_invariants_hold_over_more_seeds(seed):
     outcome = run_strong(seed, for_seed(draw_strong(seed), seed))
     assert not outcome.violations, outcome.report()
 
@@ -39,11 +31,10 @@ def test_every_mutant_still_fits_the_source(name):
         assert getattr(edit.owner, edit.name) is not original
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STRONG_MUTANTS)
-def test_every_broken_rule_is_found_by_a_seed_that_passes_without_it(name):
-    found = seeds_until_found(name, SEEDS)
+def test_every_broken_rule_is_found_by_a_seed_that_passes_without_it(name, mutant_seeds):
+    found = finding_seed(name, mutant_seeds(30))
     assert found, f"{name}: not found"
-    outcome = run_strong(SEEDS[found[0] - 1], STRONG_MUTANTS[name].plan)
+    outcome = run_strong(found, STRONG_MUTANTS[name].plan)
     assert not outcome.violations, outcome.report()

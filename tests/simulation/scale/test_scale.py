@@ -14,7 +14,7 @@ from trizone.storagenode.replicas.peers import Peers
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, *fresh_seeds(10)])
+@pytest.mark.parametrize("seed", [1, *fresh_seeds(1)])
 def test_a_cluster_starts_and_heals(seed):
     outcome = run_scale(seed, draw_scale(seed))
     assert not outcome.violations, outcome.report()
@@ -60,8 +60,8 @@ def test_a_node_links_only_to_its_peers_and_starts_with_its_own_catalog():
     assert run.measured["cold start"].costs["node"].catalog_bytes < 1_000, "the whole catalog has 10 KB"
 
 
+@pytest.mark.soak(minutes=3)
 @pytest.mark.slow
-@pytest.mark.timeout(900)
 def test_a_nodes_traffic_grows_less_than_tenfold_from_30_to_1000_nodes():
     events = "cold start", "idle", "new tables"
     small, large = (Scale(1, ScalePlan(seconds=3, nodes=nodes, events=events)).run() for nodes in (30, 1_000))

@@ -57,9 +57,13 @@ async def five_generations(table, width):
         await table.check_index(region)
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
-    ("seed", "width"), [(1, 1), *(pytest.param(seed, 16, marks=pytest.mark.slow) for seed in range(2, 6))]
+    ("seed", "width"),
+    [
+        (1, 1),
+        pytest.param(2, 16, marks=pytest.mark.slow),
+        *(pytest.param(seed, 16, marks=pytest.mark.soak) for seed in range(3, 6)),
+    ],
 )
 def test_each_change_arrives_once_and_in_order_over_five_generations(seed, width):
     run_splitting(lambda table: five_generations(table, width), EAST, WEST, seed=seed, stream_shard_seconds=8.0)

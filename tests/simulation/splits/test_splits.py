@@ -5,19 +5,18 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.harness.seeds import SPLITS_FAILED, for_seed, fresh_seeds
-from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS, seeds_until_found
+from tests.simulation.mutants.splits import ITEMS, MUTANTS, TRANSACTIONS, finding_seed
 from tests.simulation.scenarios.splits import draw_plan, run_splits
-
-SEEDS = range(1, 31)
-QUICK = ("retry_answered_with_an_error", "marks_left_behind")
+from tests.support.tiers import distinct
 
 
-@pytest.mark.parametrize("seed", [*SPLITS_FAILED, *fresh_seeds(6)])
+@pytest.mark.parametrize("seed", [*SPLITS_FAILED, *fresh_seeds(1)])
 def test_no_guarantee_is_broken(seed):
     outcome = run_splits(seed, for_seed(draw_plan(seed), seed))
     assert not outcome.violations, outcome.report()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plan", [ITEMS, TRANSACTIONS], ids=["items", "transactions"])
 def test_no_request_fails_and_a_seed_can_be_replayed(plan):
     first, second = run_splits(1, plan), run_splits(1, plan)
@@ -26,22 +25,22 @@ def test_no_request_fails_and_a_seed_can_be_replayed(plan):
     assert first.trace.text() == second.trace.text()
 
 
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in MUTANTS]
-)
-def test_a_broken_rule_is_found(name):
-    assert seeds_until_found(name, SEEDS), f"{name}: not found with {len(SEEDS)} seeds"
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_broken_rule_is_found(name, mutant_seeds):
+    assert finding_seed(name, mutant_seeds(30))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name, each in MUTANTS.items() if each.plan not in (ITEMS, TRANSACTIONS)])
+@pytest.mark.parametrize(
+    "name", distinct({name: each.plan for name, each in MUTANTS.items() if each.plan not in (ITEMS, TRANSACTIONS)})
+)
 def test_without_its_mutant_a_plan_finds_nothing(name):
     outcome = run_splits(1, MUTANTS[name].plan)
     assert not outcome.violations, outcome.report()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", range(2, 12))
 def test_partitions_split_while_their_index_is_behind(seed):
     outcome = run_splits(seed, MUTANTS["reader_position_not_inherited"].plan)

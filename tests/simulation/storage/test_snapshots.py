@@ -13,6 +13,7 @@ import pytest
 
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from tests.support.tiers import tiered
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.snapshots.copier import SnapshotCopier
@@ -130,6 +131,7 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
     run(5, story, expected_errors=("is of no use", "has lost its state"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("owner", "step", "error"),
     [
@@ -461,17 +463,10 @@ def test_a_retry_whose_answer_was_trimmed_is_told_so_and_not_done_again() -> Non
     run(8, story)
 
 
-@pytest.mark.parametrize("seed", range(100, 108))
+@pytest.mark.parametrize("seed", tiered(range(100, 102), slow=range(102, 108), soak=range(1000, 1100)))
 def test_crashes_at_any_moment_lose_nothing(seed: int) -> None:
     """Nodes die and lose power in the middle of whatever their disks do, while snapshots are taken, logs trimmed and
     followers rebuilt all the time."""
-    run_crashes(seed)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1000, 1100))
-def test_many_crashes_at_any_moment_lose_nothing(seed: int) -> None:
-    """The same, more often."""
     run_crashes(seed)
 
 

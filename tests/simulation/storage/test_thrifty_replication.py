@@ -49,6 +49,7 @@ def test_the_delay_spares_syncs_and_holds_up_no_write(delay, spared):
     run_virtual(main())
 
 
+@pytest.mark.slow
 def test_only_the_loss_of_the_first_follower_delays_a_write_and_only_one():
     async def delayed_puts(victim):
         cluster, client, followers = await _start(DELAY)

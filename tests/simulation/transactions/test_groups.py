@@ -11,6 +11,7 @@ import pytest
 
 from tests.simulation.scenarios.scenario import run_scenario
 from tests.simulation.transactions.bursts import Bursts
+from tests.support.tiers import tiered
 from trizone.storagenode.state.commands.transaction_groups import encode_group
 from trizone.storagenode.state.transactions import finishing
 from trizone.storagenode.state.transactions.marks import Marks
@@ -21,7 +22,7 @@ def _violations(seed, mutate=nullcontext):
     return run_scenario(partial(Bursts, seed), mutate).violations
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 41))])
+@pytest.mark.parametrize("seed", tiered(slow=[1], soak=range(2, 41)))
 def test_each_transaction_is_whole_and_runs_once(seed):
     encoded = Mock(wraps=encode_group)
     with patch.object(pipeline, "encode_group", encoded), patch.object(finishing, "encode_group", encoded):
@@ -45,5 +46,5 @@ def _add_despite_marks(run, call, add=pipeline.WriteRun._add):
     ids=["prepares ignore marks", "commits in flight are invisible"],
 )
 @pytest.mark.slow
-def test_a_wrong_group_is_found(mutant):
-    assert any(_violations(seed, partial(patch.object, *mutant)) for seed in range(1, 9))
+def test_a_wrong_group_is_found(mutant, mutant_seeds):
+    assert any(_violations(seed, partial(patch.object, *mutant)) for seed in mutant_seeds(8))

@@ -11,6 +11,7 @@ import pytest
 from tests.simulation.checkers.bank import all_items
 from tests.simulation.scenarios.scenario import run_scenario
 from tests.simulation.transactions.bursts import Bursts
+from tests.support.tiers import tiered
 from trizone.cluster import ledger
 from trizone.storagenode.upkeep import ledger_sweep
 from trizone.storagenode.upkeep.ledger_sweep import LedgerSweep
@@ -41,13 +42,12 @@ def _violations(seed):
     return run_scenario(partial(ExpiringBursts, seed), nullcontext).violations
 
 
-@pytest.mark.parametrize("seed", [*SEEDS[:1], *(pytest.param(seed, marks=pytest.mark.slow) for seed in SEEDS[1:])])
+@pytest.mark.parametrize("seed", tiered(slow=[1], soak=SEEDS))
 def test_no_row_goes_before_the_marks_of_its_transaction(seed):
     assert not _violations(seed)
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
-def test_a_sweep_that_ignores_marks_is_found(monkeypatch):
+def test_a_sweep_that_ignores_marks_is_found(monkeypatch, mutant_seeds):
     monkeypatch.setattr(LedgerSweep, "_is_finished_here", lambda *_: True)
-    assert any("instead of" in violation for seed in range(1, 40) for violation in _violations(seed))
+    assert any("instead of" in violation for seed in mutant_seeds(39) for violation in _violations(seed))

@@ -15,22 +15,20 @@ from tests.simulation.checkers.bank import all_items, marks_left
 from tests.simulation.checkers.replicas import converged, describe, unequal_replicas
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, SimulatedCluster
-from tests.simulation.mutants.transactions import MUTANTS, PLANS, seeds_until_found
+from tests.simulation.mutants.transactions import MUTANTS, PLANS, finding_seed
 from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.tiers import distinct, tiered
 from trizone.router.http.messages import HttpRequest, HttpResponse
 
-MUTANT_SEEDS = range(1, 13)
-QUICK = ("answer_before_the_parts_have_applied", "checks_that_hold_nothing")
-"""Found with the first seeds."""
 ITEMS = 6
 STEP_SECONDS = 0.001
 STEPS = 24
 """Crashes come after so many steps of this length: a transaction takes about 18 ms."""
 
 
-@pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 6))])
+@pytest.mark.parametrize("seed", tiered([1], slow=[2], soak=range(3, 6)))
 def test_money_neither_comes_up_nor_gets_lost(seed: int) -> None:
     """Nor is anything else wrong that transactions of all kinds can show."""
     outcome = run_bank(seed, Plan(seconds=20))
@@ -41,20 +39,14 @@ def test_money_neither_comes_up_nor_gets_lost(seed: int) -> None:
     assert outcome.transactions >= 40
 
 
-@pytest.mark.parametrize("name", QUICK)
-def test_what_is_wrong_is_found(name: str) -> None:
-    assert seeds_until_found(name, MUTANT_SEEDS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_broken_rule_is_found(name, mutant_seeds):
+    assert finding_seed(name, mutant_seeds(12))
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", [name for name in MUTANTS if name not in QUICK])
-def test_all_that_is_wrong_is_found(name: str) -> None:
-    assert seeds_until_found(name, MUTANT_SEEDS)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", PLANS)
+@pytest.mark.parametrize("name", distinct(PLANS))
 def test_without_its_mutant_a_plan_finds_nothing(name: str) -> None:
     outcome = run_bank(1, PLANS[name])
     assert not outcome.violations, outcome.report()

@@ -10,6 +10,7 @@ from tests.simulation.harness.seeds import VECTORS_FAILED, for_seed, fresh_seeds
 from tests.simulation.harness.shape import Shape
 from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios.vectors import VectorsPlan, draw_vectors, run_vectors
+from tests.support.tiers import tiered
 from trizone.storagenode.vectors.blocks import VectorBlock
 from trizone.storagenode.vectors.cache import ReplicaBlocks
 from trizone.storagenode.vectors.results import Ranking
@@ -36,9 +37,7 @@ MUTANTS = {
 }
 
 
-@pytest.mark.parametrize(
-    "seed", [*fresh_seeds(1), *(pytest.param(n, marks=pytest.mark.slow) for n in (*VECTORS_FAILED, *range(1, 13)))]
-)
+@pytest.mark.parametrize("seed", tiered(fresh_seeds(1), slow=VECTORS_FAILED, soak=range(1, 13)))
 def test_searches_equal_a_brute_force_search(seed):
     outcome = run_vectors(seed, for_seed(draw_vectors(seed), seed))
     assert not outcome.violations, outcome.report()

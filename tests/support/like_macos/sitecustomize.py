@@ -118,6 +118,7 @@ def disguise():
     for module, names in LINUX_ONLY.items():
         for name in names.split():
             vars(module).pop(name, None)
+    os.process_cpu_count = os.cpu_count  # from Python 3.13 on, Linux's version calls sched_getaffinity
     for name in ("open", "stat", "lstat", "listdir", "scandir", "readlink", "access", "statvfs"):
         setattr(os, name, hiding(getattr(os, name)))
     builtins.open = io.open = hiding(io.open)

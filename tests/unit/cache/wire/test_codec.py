@@ -4,11 +4,12 @@ import sys
 from fractions import Fraction
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.fakes.dax import decoded
 from tests.support.samples.value_strategies import binaries, names, numbers, texts, values
+from tests.support.tiers import examples
 from trizone.cache.wire.cbor import MORE, CborReader, Tagged, WireError, write
 from trizone.cache.wire.expressions import Printer, read_paths
 from trizone.cache.wire.keys import read_key, wire_key
@@ -17,7 +18,7 @@ from trizone.cache.wire.results import ITEMS, Encoder, projected
 from trizone.cache.wire.values import list_id, read_number, read_value, wire_number, wire_value
 from trizone.dynamo.errors import ApiError
 
-few = settings(max_examples=40)
+few = examples(40)
 SORTED = (("p", "S"), ("c", "N"))
 EXISTS = [11, [18, "a"]]
 

@@ -25,7 +25,7 @@ def test_a_failed_load_is_not_taken_for_a_missing_key():
 @pytest.mark.parametrize("frozen", [True, False])
 def test_the_collector_is_left_as_it_was(request, enabled, frozen):
     request.addfinalizer(gc.enable)
-    request.addfinalizer(gc.unfreeze)
+    request.addfinalizer(gc.freeze if gc.get_freeze_count() else gc.unfreeze)
     (gc.enable if enabled else gc.disable)()
     (gc.freeze if frozen else gc.unfreeze)()
     with without_garbage_collection():

@@ -7,12 +7,13 @@ from typing import Any
 
 import orjson
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.fakes.router import partition, table, topology
 from tests.support.fakes.router_plans import CUTS, ENDS, Node, PlanCatalog, PlanExecutor, context, failed, no_node
 from tests.support.operations import OPERATIONS
+from tests.support.tiers import examples
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
@@ -219,7 +220,7 @@ async def test_a_partition_that_was_cut_short_is_asked_again_only_if_it_may_have
     assert [(query.start, query.limit, query.admitted) for query in queries[3:]] == [(CUTS[0], 2, True)]
 
 
-@settings(max_examples=60)
+@examples(60)
 @given(
     st.dictionaries(st.integers(0, 255), st.integers(0, 5), max_size=25),
     st.integers(1, 20),

@@ -134,7 +134,7 @@ def test_a_lack_of_room_is_not_damage(code, kind):
     assert type(translated(error)) is kind
 
 
-@pytest.mark.slow
+@pytest.mark.soak(minutes=10)
 @pytest.mark.timeout(1800)
 def test_a_store_grows_past_32_gibibytes(store, tmp_path):
     if shutil.disk_usage(tmp_path).free < 45 << 30:

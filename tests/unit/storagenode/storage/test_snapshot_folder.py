@@ -7,10 +7,11 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.simulated.disk import SimulatedDisk
+from tests.support.tiers import examples
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest, decode_manifest, encode_manifest
 
@@ -102,7 +103,7 @@ def test_what_never_became_a_snapshot_leaves_nothing(disk: SimulatedDisk) -> Non
     assert disk.list("data/snapshots") == []
 
 
-@settings(max_examples=60, deadline=None)
+@examples(60)
 @given(st.integers(0, 2**32))
 def test_a_flipped_bit_is_found(seed: int) -> None:
     random = Random(seed)
@@ -120,7 +121,7 @@ def test_a_flipped_bit_is_found(seed: int) -> None:
             folder.verify(snapshot)
 
 
-@settings(max_examples=100, deadline=None)
+@examples(100)
 @given(st.integers(0, 2**32))
 def test_a_crash_at_any_moment_leaves_the_old_one_or_the_new_one_whole(seed: int) -> None:
     """The old one goes only when the new one is durable; between them there is never none."""

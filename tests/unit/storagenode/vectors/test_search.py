@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from tests.support.samples.vectors import distance, numbers, random_vector
+from tests.support.tiers import tiered
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
@@ -108,7 +109,8 @@ def checked_search(replica, random, style):
         assert ids(reply) == sorted(wanted, key=lambda id_: (wanted[id_], key_of(id_)))[:top]
 
 
-@pytest.mark.parametrize("seeds", [range(15), pytest.param(range(15, 600), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", tiered([range(15)], soak=[range(15, 600)]))
+@pytest.mark.timeout(600)
 def test_searches_beside_writes_and_each_other_are_exact(seeds):
     for seed in seeds:
         random, now = Random(seed), [0.0]

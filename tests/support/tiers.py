@@ -1,0 +1,24 @@
+"""Spreads the cases of one test over `make test`, `make test-full` and `make soak`."""
+
+import pytest
+from hypothesis import settings
+
+
+def tiered(quick=(), *, slow=(), soak=()):
+    """Return values for `parametrize`. Each value runs in the first tier that names it."""
+    marks = {}
+    for values, mark in ((quick, ()), (slow, pytest.mark.slow), (soak, pytest.mark.soak)):
+        for value in values:
+            marks.setdefault(value, mark)
+    return [pytest.param(value, marks=mark) for value, mark in marks.items()]
+
+
+def examples(count, **more):
+    """Return Hypothesis settings for `count` examples, of which `make test` tries a quarter."""
+    return settings(max_examples=count * settings().max_examples // 100, **more)
+
+
+def distinct(plans):
+    """Return the first name of each different plan, so that a plan that mutants share runs once."""
+    values = list(plans.values())
+    return [name for place, name in enumerate(plans) if values.index(plans[name]) == place]

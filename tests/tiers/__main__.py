@@ -1,0 +1,31 @@
+"""Runs one tier of tests. Further arguments go to pytest."""
+
+import argparse
+import math
+import sys
+import time
+
+from tests.tiers import plans
+from tests.tiers.running import run_stages
+from tests.tiers.summary import has_passed, summary
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="tools/test", description=__doc__, allow_abbrev=False)
+    parser.add_argument("tier", choices=("standard", "full", "soak"))
+    parser.add_argument("--budget", metavar="MINUTES", type=float, default=240, help="the time for a soak (240)")
+    options, arguments = parser.parse_known_args()
+    if not 0 < options.budget < math.inf:
+        parser.error("the budget must be a positive number of minutes")
+    began = time.time()
+    stages = {"standard": plans.standard(), "full": plans.full(), "soak": plans.soak(began, options.budget)}
+    try:
+        finished = run_stages(stages[options.tier], arguments)
+    except KeyboardInterrupt:
+        return 130
+    print("\n== summary", *summary(finished, time.time() - began), sep="\n")
+    return 0 if has_passed(finished) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
