@@ -5,6 +5,7 @@ The environments are kept outside of the repository, in $TRIZONE_CLIENTS or ~/.c
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -12,6 +13,8 @@ import sys
 import venv
 from dataclasses import dataclass
 from pathlib import Path
+
+from tests.support.packaging import UV
 
 HOME = Path(os.environ.get("TRIZONE_CLIENTS") or Path.home() / ".cache" / "trizone-clients")
 SCRIPTS = Path(__file__).resolve().parent
@@ -22,7 +25,7 @@ RUN_SECONDS_MAX = 600
 
 @dataclass(frozen=True)
 class Client:
-    """A client: what to install for it, by pip, npm or micromamba, and the program to run."""
+    """A client: what to install for it, by uv, npm or micromamba, and the program to run."""
 
     name: str
     program: str
@@ -55,6 +58,13 @@ class NotHereError(Exception):
 
 def prepare(client: Client, folder: Path) -> None:
     """Install the client into `folder`, unless it is there. Raises NotHereError."""
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with folder.with_name(f"{folder.name}.lock").open("w") as lock:  # test files run in parallel
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        _prepare(client, folder)
+
+
+def _prepare(client: Client, folder: Path) -> None:
     ready = folder / "ready"
     wanted = " ".join((*client.python, *client.node, *client.conda))
     if ready.exists() and ready.read_text() == wanted:
@@ -62,16 +72,16 @@ def prepare(client: Client, folder: Path) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     if client.python:
-        venv.create(folder, with_pip=True)
-        install([str(folder / "bin" / "python"), "-m", "pip", "install", "-q", *client.python], folder)
+        venv.create(folder, symlinks=True)
+        install([*UV, "pip", "install", "-q", "--python", str(folder / "bin" / "python"), *client.python], folder)
     if client.node:
         if shutil.which("npm") is None:
-            raise NotHereError("there is no npm")
+            raise NotHereError("npm is not installed (Debian: npm)")
         (folder / "package.json").write_text('{"private": true}')
         install(["npm", "install", "--no-audit", "--no-fund", "--silent", *client.node], folder)
     if client.conda:
         if shutil.which("micromamba") is None:
-            raise NotHereError("there is no micromamba")
+            raise NotHereError("micromamba is not on the PATH")
         install(
             ["micromamba", "create", "-qy", "-p", str(folder / "conda"), "-c", "conda-forge", *client.conda], folder
         )
