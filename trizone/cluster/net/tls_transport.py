@@ -13,10 +13,13 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final
 
+from trizone.cluster.system.sockets import unacknowledged_bytes
+
 PART_BYTES: Final = 64 << 10
 RECEIVE_BYTES: Final = 64 << 10
 """The socket's receive buffer, which Linux doubles. TLS reads all that is there, also while its protocol has paused."""
 READ_AHEAD_BYTES: Final = 2 * RECEIVE_BYTES
+DELIVERY_CHECK_S: Final = 0.02
 
 
 class PacedTlsTransport:
@@ -57,20 +60,20 @@ class PacedTlsTransport:
             self._size -= min(len(part), PART_BYTES)
             transport.write(part[:PART_BYTES])
         if self._closing and not parts and not transport.is_closing():
-            if transport.get_write_buffer_size():
-                transport.set_write_buffer_limits(1, 0)  # resumes the protocol when the buffer is empty
-            else:
-                self._close_without_reply()
+            transport.close()
+            self._end_input_after_delivery(DELIVERY_CHECK_S)
 
-    def _close_without_reply(self) -> None:
-        """End the input too, or the transport would wait for a close_notify, which no idle client sends.
+    def _end_input_after_delivery(self, pause_s: float) -> None:
+        """Stop waiting for the client's close_notify, which no idle client sends (RFC 8446, section 6.1).
 
-        RFC 8446, section 6.1, allows that. Unlike `abort`, it still sends what the socket's transport has buffered.
+        The client must have everything first: its next byte to a closed socket would discard what is still queued.
         """
-        if connection := self._transport.get_extra_info("socket"):  # None just after a failed write
+        if connection := self._transport.get_extra_info("socket"):  # None once the connection has ended
             with suppress(OSError), connection.dup() as copy:  # uvloop's own has no `shutdown`
-                copy.shutdown(socket.SHUT_RD)
-        self._transport.close()
+                if self._transport.get_write_buffer_size() or unacknowledged_bytes(copy):
+                    asyncio.get_running_loop().call_later(pause_s, self._end_input_after_delivery, min(2 * pause_s, 1))
+                else:
+                    copy.shutdown(socket.SHUT_RD)
 
     def get_write_buffer_size(self) -> int:
         """The bytes that have not left."""

@@ -1,11 +1,14 @@
-"""Unix sockets that are found by a name, and TCP ports that are kept for a process that is yet to listen."""
+"""Socket calls that differ between systems: Unix sockets found by a name, held TCP ports, and send queues."""
 
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import socket
 import struct
+import sys
+import termios
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
@@ -17,6 +20,7 @@ ABSTRACT = "\0"
 _LOOPBACK, _ALL_ADDRESSES = "127.0.0.1", "0.0.0.0"
 _CREDENTIALS = struct.Struct("iII")  # struct ucred: pid, uid, gid
 _FILE = "socket"
+_SO_NWRITE = 0x1024  # of macOS
 
 
 @cache
@@ -63,6 +67,13 @@ def reserve_port(port: int) -> bool:
                 return False
         mark.detach()  # the descriptor stays open
     return True
+
+
+def unacknowledged_bytes(connection: socket.socket) -> int:
+    """Count the bytes in a TCP socket's send queue. Raises OSError."""
+    if sys.platform == "darwin":
+        return connection.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+    return int.from_bytes(fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
 
 
 def probe_port(host: str, port: int) -> None:

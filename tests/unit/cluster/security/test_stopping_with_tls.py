@@ -6,7 +6,7 @@ import socket
 import ssl
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 
 import pytest
@@ -51,12 +51,19 @@ def test_a_service_exits_without_waiting_for_grpc_objects_to_be_freed(files, tmp
 
 class Sender(asyncio.Protocol):
     def __init__(self, data):
-        self.data, self.closed = data, asyncio.Event()
+        self.data, self.connected, self.closed = data, asyncio.Event(), asyncio.Event()
 
     def connection_made(self, transport):
         self.transport = PacedTlsTransport(transport)
         self.transport.write(self.data)
         self.transport.close()
+        self.connected.set()
+
+    async def idle(self):
+        """Return when the loop has had the turns to do all that it can without the client."""
+        await self.connected.wait()
+        for _ in range(100):
+            await asyncio.sleep(0)
 
     def resume_writing(self):
         self.transport.feed()
@@ -65,10 +72,14 @@ class Sender(asyncio.Protocol):
         self.closed.set()
 
 
-@pytest.mark.parametrize("size", [1, 8 << 20])
-def test_closing_sends_everything_and_does_not_wait_for_an_idle_client(files, size):
-    def read(client, port):
+@pytest.mark.parametrize("size", [1, 150_000, 1 << 20, 8 << 20])
+@pytest.mark.parametrize("sends", [b"", b"a pipelined request"])
+def test_closing_sends_everything_and_does_not_wait_for_an_idle_client(files, size, sends):
+    def read(client, port, wait_for_the_server):
         client.connect(("127.0.0.1", port))
+        wait_for_the_server()
+        with suppress(OSError):
+            client.sendall(sends)
         with client.makefile("rb") as stream:
             return len(stream.read(size))
 
@@ -77,7 +88,12 @@ def test_closing_sends_everything_and_does_not_wait_for_an_idle_client(files, si
         loop.connect_accepted_socket = partial(loop.connect_accepted_socket, ssl_shutdown_timeout=HOUR_S)
         https = HttpsContext(files.certificate, files.key)
         with closing(Listener(await bind("127.0.0.1:0"), lambda: sender, https)) as listener:
-            assert await asyncio.to_thread(read, client, listener.port) == size
+            assert (
+                await asyncio.to_thread(
+                    read, client, listener.port, lambda: asyncio.run_coroutine_threadsafe(sender.idle(), loop).result()
+                )
+                == size
+            )
             await asyncio.wait_for(sender.closed.wait(), 60)
 
     context = ssl.create_default_context(cafile=files.authorities)
