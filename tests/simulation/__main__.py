@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import multiprocessing
 import sys
 import time
 from dataclasses import replace
-from multiprocessing import Pool
+from functools import partial
 from pathlib import Path
 
 from tests.simulation.harness.seeds import for_seed
@@ -35,6 +36,7 @@ SCENARIOS = {
     "scale": (draw_scale, run_scale),
 }
 """For each, the plan of a seed and the function that runs it."""
+HUNG_S = 1800
 
 
 def main() -> int:
@@ -61,13 +63,26 @@ def main() -> int:
         options.trace.write_text(outcome.trace.text())
         return _summary([outcome], time.process_time())
     began, outcomes = time.monotonic(), []
-    with Pool(min(options.workers, len(seeds))) as pool:
-        for outcome in pool.imap_unordered(run, seeds):
+    with multiprocessing.Pool(min(options.workers, len(seeds))) as pool:
+        results = pool.imap(partial(_run_before, time.time() + options.limit, run), seeds)
+        for seed in seeds:
+            try:
+                outcome = results.next(HUNG_S)
+            except multiprocessing.TimeoutError:
+                sys.exit(f"Seed {seed} hangs, or its process has died.")
+            if outcome is None:
+                break
             outcomes.append(outcome)
             print(outcome.report() if outcome.violations else outcome, flush=True)
-            if time.monotonic() - began > options.limit:
-                break
     return _summary(outcomes, time.monotonic() - began)
+
+
+def _run_before(deadline: float, run: _Runner, seed: int) -> Outcome | None:
+    try:
+        return run(seed) if time.time() < deadline else None
+    except Exception as error:
+        error.add_note(f"with seed {seed}")
+        raise
 
 
 class _Runner:

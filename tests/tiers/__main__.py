@@ -2,6 +2,7 @@
 
 import argparse
 import math
+import signal
 import sys
 import time
 
@@ -19,10 +20,10 @@ def main() -> int:
         parser.error("the budget must be a positive number of minutes")
     began = time.time()
     stages = {"standard": plans.standard(), "full": plans.full(), "soak": plans.soak(began, options.budget)}
-    try:
-        finished = run_stages(stages[options.tier], arguments)
-    except KeyboardInterrupt:
-        return 130
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, signal.default_int_handler)
+    finished = run_stages(stages[options.tier], arguments)
     print("\n== summary", *summary(finished, time.time() - began), sep="\n")
     return 0 if has_passed(finished) else 1
 

@@ -1,44 +1,64 @@
 """Runs stages as processes, and collects their results."""
 
 import json
+import os
+import signal
 import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import suppress
 from pathlib import Path
 
 from tests.tiers.plans import Stage
 from tests.tiers.summary import Finished, Result
 
+INTERRUPTED = 2
+"""An exit status of pytest."""
+GRACE_S = 30
+
 
 def run_stages(stages: Sequence[Stage], arguments: Sequence[str]) -> list[Finished]:
     """Run every stage, also after a failure. The output of a background stage waits in its pipe until the end."""
-    with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        processes = {}
-        for stage in stages:
-            command = [*stage.command, f"--results={folder / stage.name}", *arguments]
-            if stage.background:
-                process = subprocess.Popen(["nice", *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-            else:
-                print(f"== {stage.name}", flush=True)
-                process = subprocess.Popen(command)
-            stack.callback(_wait, stage, process)  # after Ctrl-C too, so that pytest can stop its clusters
-            processes[stage.name] = process
-            if not stage.background:
-                process.wait()
-        return [Finished(each.name, _wait(each, processes[each.name]), _read(folder / each.name)) for each in stages]
+    processes, statuses = {}, {}
+    with tempfile.TemporaryDirectory() as folder:
+        try:
+            for stage in stages:
+                command = [*stage.command, f"--results={folder}/{stage.name}", *arguments]
+                # In a group of its own, a stage with its workers gets exactly one SIGINT, from `_interrupt`.
+                processes[stage] = subprocess.Popen(
+                    ["nice", *command] if stage.background else command,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE if stage.background else None,
+                    stderr=subprocess.STDOUT,
+                    process_group=0,
+                )
+                if not stage.background:
+                    statuses[stage] = _follow(stage, processes[stage])
+            statuses |= {stage: _follow(stage, processes[stage]) for stage in stages if stage.background}
+        except KeyboardInterrupt:
+            _interrupt([process for process in processes.values() if process.poll() is None])
+        return [Finished(each.name, statuses.get(each, INTERRUPTED), _read(Path(folder, each.name))) for each in stages]
 
 
-def _wait(stage: Stage, process: subprocess.Popen) -> int:
-    if process.stdout and not process.stdout.closed:
-        print(f"== {stage.name}", flush=True)
-        while output := process.stdout.read1():
-            sys.stdout.buffer.write(output)
-            sys.stdout.buffer.flush()
-        process.stdout.close()
+def _follow(stage: Stage, process: subprocess.Popen) -> int:
+    print(f"== {stage.name}", flush=True)
+    while process.stdout and (output := process.stdout.read1()):
+        sys.stdout.buffer.write(output)
+        sys.stdout.buffer.flush()
     return process.wait()
+
+
+def _interrupt(processes: Sequence[subprocess.Popen]) -> None:
+    """Let pytest stop its clusters. Kill what is left after a grace period or a second Ctrl-C."""
+    for process in processes:
+        os.killpg(process.pid, signal.SIGINT)
+    with suppress(subprocess.TimeoutExpired, KeyboardInterrupt, OSError):
+        for process in processes:
+            sys.stdout.buffer.write(process.communicate(timeout=GRACE_S)[0] or b"")
+    for process in processes:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
 
 
 def _read(path: Path) -> list[Result]:

@@ -31,8 +31,9 @@ class Finished(NamedTuple):
 
 
 def has_passed(stages: Sequence[Finished]) -> bool:
-    """Whether no stage failed, and at least one had tests."""
-    return {stage.status for stage in stages} - {NOTHING_SELECTED} == {0}
+    """Whether no stage failed, at least one had tests, and not all of those were skipped."""
+    outcomes = {result.outcome for stage in stages for result in stage.results if result.outcome}
+    return {stage.status for stage in stages} - {NOTHING_SELECTED} == {0} and outcomes != {"skipped"}
 
 
 def summary(stages: Sequence[Finished], seconds: float) -> Iterator[str]:
