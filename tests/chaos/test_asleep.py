@@ -84,6 +84,7 @@ class Asker:
         await self._transport.close()
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(180)
 async def test_who_slept_past_the_lease_neither_reads_nor_acknowledges(tmp_path: Path) -> None:
     async with running_cluster(tmp_path / "data", "--leaders", "spread") as cluster:

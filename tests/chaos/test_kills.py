@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -43,7 +42,7 @@ def clients_of(cluster: RealCluster) -> list[Client]:
 
 @pytest.mark.timeout(240)
 async def test_nothing_is_lost_when_the_leading_node_is_killed(tmp_path: Path, report: Report) -> None:
-    await killed_under_load(tmp_path / "data", [LEADER], math.inf, report, "kill")
+    await killed_under_load(tmp_path / "data", [LEADER], GAP_S_MAX_SHARED, report, "kill")
 
 
 @pytest.mark.slow

@@ -73,7 +73,11 @@ def _prepare(client: Client, folder: Path) -> None:
     folder.mkdir(parents=True)
     if client.python:
         venv.create(folder, symlinks=True)
-        install([*UV, "pip", "install", "-q", "--python", str(folder / "bin" / "python"), *client.python], folder)
+        python = ("--python", str(folder / "bin" / "python"))
+        try:
+            install([*UV, "pip", "install", "-q", *python, *client.python], folder)
+        except NotHereError:  # uv knows nothing of a mirror in pip's settings
+            install([sys.executable, "-m", "pip", *python, "install", "-q", *client.python], folder)
     if client.node:
         if shutil.which("npm") is None:
             raise NotHereError("npm is not installed (Debian: npm)")

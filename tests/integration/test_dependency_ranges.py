@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 TEST_TOOLS = ["boto3", "hypothesis", "pytest", "pytest-asyncio", "pytest-timeout"]
 TESTS = ["tests/conformance", "tests/integration/vectors/test_search.py", "tests/unit/cluster/net/test_grpc_stop.py"]
+TESTS += ["tests/unit/cluster/security", "tests/unit/cluster/encryption"]
 
 
 def check_versions(resolution, folder):

@@ -60,6 +60,7 @@ def site(tmp_path, capsys):
     return Site(tmp_path, capsys)
 
 
+@pytest.mark.slow
 def test_verify_names_the_damage_and_a_restore_takes_the_last_intact_time(site):
     with site.cluster("old") as client:
         assert "no backups" in site.command("archive", "verify")

@@ -134,7 +134,7 @@ def test_status_without_auto_admin_asks_the_nodes(client: Any, up: Up, data: Pat
     assert all(partition["table"] == "things" for partition in partitions)
 
 
-def test_data_outlives_a_killed_or_stopped_launcher_and_no_child_does(tmp_path: Path) -> None:
+def test_data_survives_a_killed_launcher_and_no_child_survives_a_kill_or_a_stop(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with running("--port", "0", "--data", str(data)) as up:
         client = connect(up.endpoint())
@@ -151,6 +151,7 @@ def test_data_outlives_a_killed_or_stopped_launcher_and_no_child_does(tmp_path: 
     assert finished("status", "--data", str(data)).returncode == 1
 
 
+@pytest.mark.slow
 def test_an_ephemeral_cluster_leaves_nothing() -> None:
     with running("--port", "0", "--ephemeral") as up:
         create_table(connect(up.endpoint()))

@@ -88,6 +88,7 @@ def test_two_parts_for_one_table_are_named(seed):
     assert any("orders.csv.options" in line for line in lines)  # for the warning that names --number
 
 
+@pytest.mark.slow
 def test_a_failed_seed_is_undone_and_a_loaded_one_is_not_repeated(seed, options):
     (seed / "unkeyed.csv").write_text("id\nx\n")
     failed = finished("up", *options)

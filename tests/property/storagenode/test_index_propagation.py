@@ -28,7 +28,7 @@ def test_an_index_equals_its_table(seed: int) -> None:
         assert world.is_right()
 
 
-@pytest.mark.parametrize("seeds", tiered([range(40)], soak=[range(40, 1_000)]))
+@pytest.mark.parametrize("seeds", tiered([range(10)], slow=[range(10, 40)], soak=[range(40, 1_000)]))
 def test_an_index_equals_its_table_while_both_split(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
     splits = 0
     for seed in seeds:

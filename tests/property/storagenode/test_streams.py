@@ -218,6 +218,7 @@ def test_streams_tell_history(seed: int) -> None:
     assert _comparable(found) == _comparable(history(world.leader.log))
 
 
+@pytest.mark.slow
 def test_the_world_does_what_it_is_for() -> None:
     """Enough streams come and go, records are read and trimmed, for the property above to say something."""
     world = World(Random(3))

@@ -13,6 +13,7 @@ from tests.simulation.scenarios.backups import small_sizes
 from tests.simulation.scenarios.histories import TABLE, archived_items
 from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.tiers import tiered
 from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cli.cluster_backups.sources import TablePast, backups_of
 from trizone.cli.cluster_backups.verify import ArchiveCheck
@@ -70,14 +71,7 @@ def variants(objects, kind):
         yield from ((key, others | change) for change in changes[kind])
 
 
-@pytest.mark.parametrize(
-    "kind",
-    [
-        "deleted",
-        "stray",
-        *(pytest.param(each, marks=pytest.mark.slow) for each in ("shortened", "flipped", "duplicated")),
-    ],
-)
+@pytest.mark.parametrize("kind", tiered(["deleted"], slow=["stray", "shortened", "flipped", "duplicated"]))
 def test_verify_predicts_every_restore(kind):
     objects, catalog, backups, moments = small_archive()
     (table,), store, failures = catalog.tables, MemoryObjectStore(), set()

@@ -111,7 +111,7 @@ def run(story, seed=1, auto_admins=1):
 
 
 @pytest.mark.parametrize("seed", tiered([1], soak=range(2, 8)))
-@pytest.mark.parametrize("fault", ["router", "auto-admin", "nodes", "power", "cut", "store"])
+@pytest.mark.parametrize("fault", tiered(["router", "store"], slow=["auto-admin", "nodes", "power", "cut"]))
 def test_every_item_is_imported_and_exported_once_despite_a_fault(fault, seed):
     async def story(world):
         started = await world.call("ImportTable", **IMPORT)

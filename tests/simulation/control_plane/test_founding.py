@@ -37,6 +37,7 @@ def test_the_table_serves_and_no_epoch_is_led_twice(name, seed):
     assert run_founding(seed, STORIES[name]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_broken_rule_is_found(name):
     mutate, story, symptom = MUTANTS[name]

@@ -86,7 +86,8 @@ def run(
         run_virtual(main())
 
 
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
 def test_a_drained_nodes_replicas_move_under_writes(seed: int) -> None:
     """Every write is answered, the new replicas equal the old ones, and what was left is dropped."""
 

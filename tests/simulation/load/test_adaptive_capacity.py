@@ -78,6 +78,7 @@ def test_twenty_hot_keys_of_one_partition_are_spread_over_two_leaders(cause, thr
     run(story, 100, throttling=throttling, partition_write_units=8, partitions_per_provisioned_table=2)
 
 
+@pytest.mark.slow
 def test_auto_scaling_ends_the_throttling():
     target = {
         "service": "AnyScaleFrontendService",

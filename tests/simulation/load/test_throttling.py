@@ -138,6 +138,7 @@ def test_raised_units_apply_at_once_and_the_load_includes_refused_units():
     run(story, 1)
 
 
+@pytest.mark.slow
 def test_an_on_demand_table_grows_to_twice_its_previous_peak():
     async def story(orders):
         assert await orders.load(5, 30, 2) == pytest.approx(6 * 20, rel=0.2)

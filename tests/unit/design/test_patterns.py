@@ -8,7 +8,7 @@ BY_AMOUNT = read(given="customerId", order_by="amount", consistent=True)
 
 
 def verdict(pattern, **design):
-    return report(shop(wanted=pattern, place=PLACE, **design)).patterns[0]
+    return report(shop(wanted=pattern, **design)).patterns[0]
 
 
 def test_a_customers_orders_take_a_query():
@@ -30,7 +30,7 @@ def test_a_customers_orders_take_a_query():
     ],
 )
 def test_a_pattern_without_a_key_fails_unless_it_accepts_a_scan(pattern, remedy):
-    use = verdict(pattern)
+    use = verdict(pattern, place=PLACE)
     assert (use.operation, use.items_read, bool(use.failure), remedy in use.remedy) == ("Scan", 1_500, True, True)
     accepted = report(shop(wanted=pattern | {"scan": True}))
     assert (accepted.failed, [each.kind for each in accepted.findings]) == ([], ["scan"])

@@ -14,7 +14,7 @@ import grpc
 import pytest
 
 from tests.support.certificates import Authority, bundle, replace
-from tests.support.sources import python_files, tree
+from tests.support.sources import ROOT, python_files, tree
 from trizone.cluster.net import grpc_transport
 from trizone.cluster.net.grpc_security import CallerCredentials, Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
@@ -74,6 +74,7 @@ def test_every_method_of_the_services_has_a_rule() -> None:
     methods = {
         node.value
         for path in python_files("cluster", "router", "storagenode", "autoadmin", "replicator", "trizone")
+        if re.search(r'"[A-Z]\w+/[A-Z]\w+"', (ROOT / path).read_text())  # parsing every file takes seconds
         for node in ast.walk(tree(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and METHOD.match(node.value)
     }

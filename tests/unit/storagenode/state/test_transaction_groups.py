@@ -20,6 +20,7 @@ from tests.support.samples.transactions import (
     together,
     transact,
 )
+from tests.support.tiers import tiered
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
@@ -169,7 +170,7 @@ def _state(leader):
     return [leader.get("r", each) for each in range(40)], holders, leader.partition.statistics()
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", tiered(range(2), slow=range(5)))
 def test_groups_lead_to_the_same_state_as_single_requests(seed):
     random, grouping, single, unfinished = Random(seed), Leader(), Leader(), []
     for number in range(1, 400, 2):

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from tests.support.samples.partition import INDEXED, TABLE, Leader, item, key
+from tests.support.tiers import tiered
 from trizone.cluster.key_range import ALL_KEYS, KeyRange, Split
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo.table import encode_table
@@ -52,7 +53,7 @@ def summary(store):
     return rows, store.applied().items, store.applied().size, store.applied().indexes
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", tiered(range(2), slow=range(5)))
 def test_halves_copied_during_writes_equal_partitions_that_got_only_their_own_writes(seed, monkeypatch):
     monkeypatch.setattr(range_copy, "STEP_ROWS", 3)
     random, table = Random(seed), msgspec.structs.replace(INDEXED, ttl_attribute="b")

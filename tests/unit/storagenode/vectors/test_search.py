@@ -109,7 +109,7 @@ def checked_search(replica, random, style):
         assert ids(reply) == sorted(wanted, key=lambda id_: (wanted[id_], key_of(id_)))[:top]
 
 
-@pytest.mark.parametrize("seeds", tiered([range(15)], soak=[range(15, 600)]))
+@pytest.mark.parametrize("seeds", tiered([range(5)], slow=[range(5, 15)], soak=[range(15, 600)]))
 @pytest.mark.timeout(600)
 def test_searches_beside_writes_and_each_other_are_exact(seeds):
     for seed in seeds:
