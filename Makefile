@@ -69,7 +69,7 @@ chaos-regions: $(READY_TO_DEVELOP) ## regions that die and come back under load;
 test-compose: $(READY_TO_DEVELOP)  ## deploy/compose.yaml in a container engine of its own; ARGS="-m slow" for more
 	tools/test-compose $(ARGS)
 
-bench-peers: $(READY_TO_DEVELOP)   ## the same beside other servers of the API, which it installs; writes bench/results/
+bench-peers: $(READY_TO_DEVELOP)   ## make bench beside other servers of the API, which it installs; writes bench/results/
 	.venv/bin/python -m bench.peers $(ARGS)
 
 bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per request
@@ -78,7 +78,7 @@ bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per r
 proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## docs/running/configuration.md and deploy/kubernetes/monitoring.yaml from what they tell of
+generated: $(READY_TO_DEVELOP)     ## docs/running/configuration.md and deploy/kubernetes/monitoring.yaml from their sources
 	.venv/bin/python tools/configuration.py
 	.venv/bin/python tools/kubernetes_rules.py
 

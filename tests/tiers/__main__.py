@@ -2,22 +2,32 @@
 
 import argparse
 import math
+import os
 import signal
+import subprocess
 import sys
 import time
+from contextlib import suppress
 
 from tests.tiers import plans
 from tests.tiers.running import run_stages
 from tests.tiers.summary import has_passed, summary
 
 
+def _minutes(text: str) -> float:
+    with suppress(ValueError):
+        if 0 < float(text) < math.inf:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"MINUTES must be a positive number, not {text!r}")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="tools/test", description=__doc__, allow_abbrev=False)
     parser.add_argument("tier", choices=("standard", "full", "soak"))
-    parser.add_argument("--budget", metavar="MINUTES", type=float, default=240, help="the time for a soak (240)")
+    parser.add_argument("--budget", metavar="MINUTES", type=_minutes, default=240, help="the time for a soak (240)")
     options, arguments = parser.parse_known_args()
-    if not 0 < options.budget < math.inf:
-        parser.error("the budget must be a positive number of minutes")
+    if options.tier != "standard" and (weed := subprocess.run("tools/seaweed", stdout=subprocess.PIPE).stdout):
+        os.environ["PATH"] += os.pathsep + os.path.dirname(weed.decode())
     began = time.time()
     stages = {"standard": plans.standard(), "full": plans.full(), "soak": plans.soak(began, options.budget)}
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):

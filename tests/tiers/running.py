@@ -11,10 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.tiers.plans import Stage
-from tests.tiers.summary import Finished, Result
+from tests.tiers.summary import INTERRUPTED, Finished, Result
 
-INTERRUPTED = 2
-"""An exit status of pytest."""
 GRACE_S = 30
 
 

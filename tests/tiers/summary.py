@@ -4,8 +4,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-NOTHING_SELECTED = 5
-"""An exit status of pytest."""
+INTERRUPTED, BAD_USAGE, NOTHING_SELECTED = 2, 4, 5
+"""Exit statuses of pytest."""
+_CAUSES = {INTERRUPTED: "was interrupted", BAD_USAGE: "could not start with these arguments"}
 FILES_SHOWN = 10
 
 
@@ -42,7 +43,8 @@ def summary(stages: Sequence[Finished], seconds: float) -> Iterator[str]:
     by_file: Counter[str] = Counter()
     for result in results:
         by_file[result.file] += result.seconds
-    yield "Slowest files, with their waits for a core:"
+    if by_file:
+        yield "Slowest files, with their waits for a core:"
     yield from (f"  {took:5.0f} s  {file}" for file, took in by_file.most_common(FILES_SHOWN))
     skipped = [result for result in results if result.outcome == "skipped"]
     for reason, count in Counter(result.skip_reason for result in skipped).most_common():
@@ -50,7 +52,8 @@ def summary(stages: Sequence[Finished], seconds: float) -> Iterator[str]:
         yield from sorted({f"  {result.file}" for result in skipped if result.skip_reason == reason})
     for stage in stages:
         if stage.status not in (0, NOTHING_SELECTED):
-            yield f"The stage '{stage.name}' failed with exit status {stage.status}."
+            cause = _CAUSES.get(stage.status, f"failed with exit status {stage.status}")
+            yield f"The stage '{stage.name}' {cause}."
             yield from sorted({f"  {each.test}" for each in stage.results if each.outcome in ("failed", "error")})
     counts = Counter(result.outcome for result in results if result.outcome)
     total = ", ".join(f"{count} {outcome}" for outcome, count in counts.most_common()) or "no test ran"
