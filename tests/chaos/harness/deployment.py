@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -16,6 +18,7 @@ from random import Random
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.real_cluster import DEADLINE_S, until
 from tests.support.launching import READY, Up
+from trizone.cluster.system.sockets import reserve_port
 from trizone.launcher.readiness import http_get
 
 Version = Sequence[str]
@@ -105,14 +108,27 @@ def role_of(name: str) -> str:
     return next((role for prefix, role in _ROLES.items() if name.startswith(prefix)), "storagenode")
 
 
+def _found(version: Version, data: Path, options: Sequence[str]) -> None:
+    """Create the regions, and take over the launcher's port reservations, or a parallel test could choose the ports.
+
+    Release 0.1.0 ignores reservations. If it has chosen another cluster's port, this starts again.
+    """
+    while True:
+        up = Up("--port", "0", "--data", str(data), *options, command=[*version, "up"])
+        try:
+            up.line_with(READY, 2 * DEADLINE_S)
+        finally:
+            up.stop(signal.SIGTERM)
+        processes = [each for path in data.rglob("ports.json") for each in json.loads(path.read_text()).values()]
+        if all(map(reserve_port, {port for each in processes for port in each.values()})):
+            return
+        shutil.rmtree(data)
+
+
 @asynccontextmanager
 async def deployed(version: Version, data: Path, *options: str) -> AsyncIterator[list[Deployment]]:
     """Let that version's `trizone up` found the regions and write their settings, then run them without it."""
-    up = Up("--port", "0", "--data", str(data), *options, command=[*version, "up"])
-    try:
-        await asyncio.to_thread(up.line_with, READY, 2 * DEADLINE_S)
-    finally:
-        await asyncio.to_thread(up.stop, signal.SIGTERM)
+    await asyncio.to_thread(_found, version, data, options)
     regions = _regions_in(data)
     try:
         for region in regions:
