@@ -16,7 +16,7 @@ from tests.support.launching import finished
 from trizone.client import connect
 
 SEED = 20_268
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.soak(minutes=3), pytest.mark.timeout(900)]
 
 
 async def node_command(cluster: RealCluster, action: str, node: str) -> None:

@@ -92,6 +92,7 @@ async def test_links_of_every_kind_are_cut_and_lose_packets(tmp_path: Path, repo
     await cut_links(tmp_path / "data", harms, LONG_S, report)
 
 
+@pytest.mark.soak(minutes=1)
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 async def test_a_slow_link_slows_its_own_zone_only(tmp_path: Path, report: Report) -> None:

@@ -16,6 +16,7 @@ SEED = 20_269
 STALL_S = 10.0
 
 
+@pytest.mark.soak(minutes=2)
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 async def test_nothing_is_lost_while_disks_of_leaders_stall_and_fail(

@@ -47,7 +47,7 @@ from tests.support.seaweed import KEY, SECRET, Seaweed
 from tests.support.sources import ROOT
 from trizone.cluster.features import SUPPORTED_LEVEL
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.soak(minutes=5), pytest.mark.timeout(900)]
 
 ENDPOINT = "https://db.example.com"
 DELAY_MS, WRITERS, WRITES_PER_STEP = 1, 2, 30
