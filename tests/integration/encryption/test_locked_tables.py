@@ -116,7 +116,7 @@ def test_a_strong_table_goes_on_without_a_locked_replica_which_catches_up(key_fi
         own = clients.pop(region)
         eventually(lambda: set(shown(own, name)[1].values()) == {"ACTIVE"})
         own.update_table(TableName=name, SSESpecification=under("alias/mine"))
-        put(own, name, "a")
+        put(cluster.client(region=region), name, "a")  # with retries: a busy machine can make the journal move
         one, two = (cluster.client(region=each) for each in clients)
         with locked(own, name):
             put(one, name, "b")

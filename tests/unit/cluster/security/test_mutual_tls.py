@@ -56,16 +56,25 @@ async def transports() -> AsyncIterator[list[GrpcTransport]]:
         await transport.close()
 
 
+@pytest.fixture(autouse=True)
+def _time_to_connect(monkeypatch):
+    """On a busy machine a handshake can exceed its one second. Services then try again; here it would be a refusal."""
+    options = dict(grpc_transport._CHANNEL_OPTIONS) | {"grpc.min_reconnect_backoff_ms": 30_000}
+    monkeypatch.setattr(grpc_transport, "_CHANNEL_OPTIONS", list(options.items()))
+    monkeypatch.setattr(grpc_transport, "CONNECT_SECONDS", 30)
+
+
 async def _gets_in(caller: GrpcTransport, server: Server, method: str) -> bool:
     """Whether a call or stream of the method is answered."""
     try:
         if method in UNARY:
-            return await caller.call(server.address, method, b"ab", 5) == b"ba"
+            return await caller.call(server.address, method, b"ab", 30) == b"ba"
         stream = await caller.open_stream(server.address, method)
         await stream.send(b"ab")
         answer = await stream.receive()
         stream.close()
-    except TransportError:
+    except TransportError as error:
+        print(method, error)
         return False
     return answer == b"ab"
 
