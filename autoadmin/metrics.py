@@ -47,6 +47,11 @@ class AutoAdminMetrics(Collector):
             "partitions_dropped", "Orders to drop that are not carried out.", states.count(PartitionState.DROPPED)
         )
         yield _gauge("nodes_known", "Storage nodes in the catalog.", len(topology.nodes))
+        yield _gauge(
+            "nodes_failed",
+            "Storage nodes that have stopped because of their data.",
+            len(self._service.node_witness.failures),
+        )
         yield _gauge("nodes_live", "Storage nodes that report.", self._service.live_nodes)
         yield _gauge("routers_watching", "Routers that watch the catalog.", len(self._service.routers))
         yield from self._splits()

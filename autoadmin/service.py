@@ -29,6 +29,7 @@ from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
+from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.periodic import capacity_tasks, run_periodically
 from trizone.autoadmin.plans.situation import Rules
 from trizone.autoadmin.plans.summary import Summary, summary
@@ -102,7 +103,10 @@ class AutoAdmin:
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._strangers = strangers = Strangers(settings.cluster_id)
         tasks = self._member.tasks
-        self._sessions = NodeSessions(self._control, self._adoption, self._levels, strangers, self.splits, tasks)
+        self.node_witness = NodeWitness(self._control, self._member)
+        self._sessions = NodeSessions(
+            self._control, self._adoption, self._levels, strangers, self.splits, tasks, self.node_witness
+        )
         self._watches = CatalogWatches(self._control, self._levels, strangers, tasks)
         self._streams: dict[Stream, None] = {}
         self._decided = asyncio.Event()
@@ -242,6 +246,7 @@ class AutoAdmin:
                 "Admin/Usage": partial(self._changed, self.admission.usage),
                 "Admin/HotKeys": partial(self._changed, self.admission.hot_keys),
                 ARCHIVE_METHOD: partial(self._changed, self.archive.answer),
+                "Admin/RollCall": self.node_witness.answer,
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 MEMBER_METHOD: self._gathering.answer,
@@ -302,4 +307,5 @@ class AutoAdmin:
             archive=self.archive.status(),
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
+            node_failures=self.node_witness.failures,
         ).SerializeToString()

@@ -24,7 +24,7 @@ import uvloop
 from bench.comparison import COMPARISON, indexed_puts
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, for_seconds, run
-from bench.harness.requests import ITEMS, QUERY_PARTITIONS, Requests, create_table, key_of
+from bench.harness.requests import ITEMS, QUERY_PARTITIONS, TOKEN, Requests, create_table, item_of, key_of
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -48,11 +48,22 @@ def _put_record(made: Requests, dice: random.Random) -> bytes:
     return made.raw("PutItem", {"TableName": made.table, "Item": item})
 
 
+def _get_missing(made: Requests, dice: random.Random) -> bytes:
+    key = key_of(ITEMS + dice.randrange(ITEMS))
+    return made.raw("GetItem", {"TableName": made.table, "Key": key, "ConsistentRead": True})
+
+
+def _put_new(made: Requests, dice: random.Random) -> bytes:
+    return made.raw("PutItem", {"TableName": made.table, "Item": item_of(0, dice.randbytes) | {"pk": {"S": TOKEN}}})
+
+
 WORKLOADS = {
     "get": COMPARISON["get strong"],
     "get-eventual": COMPARISON["get eventual"],
+    "get-missing": _get_missing,
     "query": COMPARISON["query of 20"],
     "put": COMPARISON["put 1 KB"],
+    "put-new": _put_new,
     "put-record": _put_record,
     "update": COMPARISON["update ADD"],
     "half-writes": COMPARISON["half writes"],

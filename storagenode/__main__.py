@@ -37,6 +37,8 @@ from trizone.storagenode.identity import IdentityError
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.node import Seams, StorageNode
+from trizone.storagenode.roll_call import report_failure
+from trizone.storagenode.storage.integrity.crash_file import record_crashes
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreError
 
@@ -55,11 +57,13 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         claim_folder(settings.data, identity.FILE_NAME, ephemeral=settings.ephemeral)
     except (FolderError, DurabilityError) as error:
         raise StartError(str(error)) from error
+    record_crashes(settings.data)
     clock, disk = SystemClock(), UnsyncedDisk() if settings.ephemeral else LocalDisk()
     ring = key_ring_of(settings, clock, SystemRandom())
     transport = GrpcTransport(security_of(settings, STORAGE_NODE, clock.wall))
     settings = msgspec.structs.replace(settings, advertise=advertised(settings.listen, settings.advertise))
     log_executor = InlineExecutor() if settings.ephemeral else ThreadExecutor("log")
+    counts_executor = log_executor if settings.ephemeral else ThreadExecutor("counts")
     executor = ThreadExecutor("work", WORKER_THREADS)
     threads = min(SEARCH_THREADS_MAX, len(usable_cores()))
     searches = ThreadExecutor("search", threads)
@@ -79,6 +83,7 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         ring,
         searches,
         threads,
+        counts_executor,
     )
     node = StorageNode(settings, seams)
     registry = process_registry()
@@ -100,12 +105,14 @@ async def serve(settings: StorageNodeSettings, stop: asyncio.Event) -> None:
         await running
     except* (IdentityError, LogError, StoreError) as failures:
         broken.append(failures)
+        await report_failure(transport, settings, _sentence(failures))
     finally:
         await faults.stop()
         await status.stop()
         await transport.close()
         searches.close()
         executor.close()
+        counts_executor.close()
         log_executor.close()
     if broken:  # raised here because Python before 3.11.4 would wrap it in another group
         raise StartError(_sentence(broken[0])) from broken[0]

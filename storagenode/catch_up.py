@@ -21,7 +21,9 @@ def waiting_for(node: StorageNode) -> str:
             place.node in ids for place in partition.wanted_voters
         ):
             hosted = node.replicas.get(partition.id)
-            behind += hosted is None or not hosted.replica.in_sync(now) or _awaits_keys(hosted)
+            behind += (
+                hosted is None or not hosted.replica.in_sync(now) or not hosted.health.serves or _awaits_keys(hosted)
+            )
     return f"replicas that are not in sync: {behind}" if behind else ""
 
 

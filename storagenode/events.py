@@ -12,6 +12,7 @@ from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.replica_reports import ReplicaReports
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.elections import ElectionTimers
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.thrifty import ThriftySending
@@ -126,9 +127,9 @@ class NodeEvents:
         if not self._participants.will_endow(hosted):
             self._installer.install(hosted)
 
-    def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool, disowned: bool = False) -> None:
+    def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
         """Start repairing the replica."""
-        self._repairs.damaged(hosted, reason, hidden=hidden, disowned=disowned)
+        self._repairs.damaged(hosted, fault, reason)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Rebuild the replica from a peer."""

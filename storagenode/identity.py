@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 
 import msgspec
 
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.ids import random_id
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file, replace_file
 from trizone.cluster.runtime.random_source import RandomSource
 
 FILE_NAME = "identity.json"
-_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new")
+FORGOTTEN_STARTS_MAX = 100_000
+_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
 _ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
 """Follows the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
@@ -23,12 +25,18 @@ class IdentityError(Exception):
     """The data directory belongs to somebody else, or its identity cannot be read. The text is one plain sentence."""
 
 
-class Identity(msgspec.Struct, frozen=True):
+class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """`incarnation` is raised durably at each start, before anything is sent."""
 
     cluster_id: str
     node: int
     incarnation: int
+    accepted_losses: int = 0
+    """How often an operator has let the node go on after it lost data."""
+
+    def counted(self, log_flushes: int) -> int:
+        """The node's count of flushes. An accepted loss lifts it above all that witnesses have heard."""
+        return (self.accepted_losses << 48) + log_flushes
 
 
 class DowngradeGuard:
@@ -67,6 +75,17 @@ def start_identity(disk: Disk, directory: str, cluster_id: str, random: RandomSo
     return identity
 
 
+def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
+    """Let a stopped node start although it has forgotten flushes. Raises IdentityError, OSError."""
+    content = read_file(disk, f"{directory}/{FILE_NAME}") or b""
+    last = _next(directory, content, cluster_id)
+    lifted = Identity(cluster_id, last.node, last.incarnation + FORGOTTEN_STARTS_MAX, last.accepted_losses + 1)
+    _write(disk, directory, lifted, is_encrypted=_is_encrypted(content))
+    with closing(FlushCounts(disk, directory)) as counts:
+        counts.mark(0, 0)
+        counts.save(counts.heard)
+
+
 def _is_encrypted(content: bytes | None) -> bool:
     return content is not None and _ENCRYPTED.encode() in content
 
@@ -85,4 +104,4 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."
         )
-    return Identity(cluster_id, last.node, last.incarnation + 1)
+    return Identity(cluster_id, last.node, last.incarnation + 1, last.accepted_losses)

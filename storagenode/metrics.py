@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from trizone.cluster.troubles import Trouble
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
+from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replicas.health import HealthState
+from trizone.storagenode.replicas.hosted import HostedReplica
 
 
 class StorageNodeMetrics(Collector):
@@ -71,13 +76,14 @@ class StorageNodeMetrics(Collector):
         yield _gauge(
             "replicas_damaged",
             "Replicas whose rows are known not to be what was written.",
-            sum(bool(hosted.damage.reason) for hosted in replicas),
+            sum(hosted.health.is_damaged for hosted in replicas),
         )
         yield _gauge(
             "replicas_beyond_repair",
             "Of those, the ones that nothing was found to repair with.",
-            sum(hosted.damage.beyond_repair for hosted in replicas),
+            sum(hosted.health.state is HealthState.STRANDED for hosted in replicas),
         )
+        yield _troubles(replicas)
         yield _counter("scrub_rows_checked", "Rows that the scrub looked at.", scrub.rows_checked)
         yield _counter("scrub_log_checked_bytes", "Bytes of the log that the scrub looked at.", scrub.log_bytes_checked)
         yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.damaged_segments.count)
@@ -135,6 +141,16 @@ def _index_metrics(lags: list[IndexLag]) -> Iterable[Metric]:
         seconds.add_metric(name, max(lag.seconds for lag in of_index))
         rows.add_metric(name, sum(lag.rows for lag in of_index))
     return seconds, rows
+
+
+def _troubles(replicas: Iterable[HostedReplica]) -> Metric:
+    family = GaugeMetricFamily(
+        "trizone_storagenode_replicas_not_working", "Replicas that do not work, by their state.", labels=("state",)
+    )
+    counts = Counter(map(trouble_of, replicas))
+    for trouble in Trouble:
+        family.add_metric((trouble.value,), counts[trouble])
+    return family
 
 
 def _found(**counts: int) -> CounterMetricFamily:

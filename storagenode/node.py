@@ -19,6 +19,7 @@ from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.features import Feature
+from trizone.cluster.flush_counts import FlushCounts, Witness
 from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
@@ -29,6 +30,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.replication.roll_call import RUN_BITS
 from trizone.replication.timing import Timing
 from trizone.storagenode.admin_session import AdminSession
 from trizone.storagenode.capacity.reporter import UsageReporter
@@ -39,9 +41,11 @@ from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
 from trizone.storagenode.feeds.feeds import Feeds
+from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.identity import DowngradeGuard, start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
+from trizone.storagenode.log.errors import LogContradicted
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.context import ReplicaContext
@@ -62,6 +66,7 @@ from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.space_pressure import Pressure
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.reports import Reports, ordered_drops
+from trizone.storagenode.roll_call import run_roll_call
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.reads import ReadHandler
@@ -103,6 +108,8 @@ class Seams:
     ring: KeyRing | None = None
     search_executor: BlockingExecutor | None = None
     search_threads: int = 1
+    counts_executor: BlockingExecutor | None = None
+    """Syncs the counts of flushes beside the log. Votes wait for it, so it must not share a thread with long work."""
 
 
 class StorageNode:
@@ -168,20 +175,24 @@ class StorageNode:
         disk, data = seams.disk, settings.data
         self.identity = start_identity(disk, data, settings.cluster_id, seams.random)
         self._guard = DowngradeGuard(disk, data, self.identity)
-        self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores)
+        self._counts = FlushCounts(None if settings.ephemeral else disk, data)
+        self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
         self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
         self._catalog.topology = load_catalog(disk, data)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
         folder.open()
         self._random = Random(seams.random.below(1 << 62))
         self._loops: list[Callable[[], Coroutine[Any, Any, None]]] = [self._become_steady]
+        self._build_witness(recovered.flushes)
         parts = self._build_replication(folder)
+        self._loops.append(partial(run_roll_call, parts, self.witness))
         self._build_background(parts)
         self._build_reporting()
         self._build_registry(parts)
         self._build_serving(parts)
+        doubt_seconds = 0.0 if settings.ephemeral else settings.roll_call_seconds
         for found in recovered.replicas.values():
-            self.registry.recover(found, self.topology)
+            self.registry.recover(found, self.topology, doubt_seconds)
         self.registry.finish_drops(ordered_drops(self.topology, self.identity.node))
         _log.info("node %s starts with %d replicas (last run: %s)", settings.name, len(recovered.replicas), stop.value)
 
@@ -193,11 +204,15 @@ class StorageNode:
                 self.tasks.essential(loop())
             self._catalog_updates.follow(self.topology.full())
             for hosted in self.replicas:
+                self.upkeep.repairs.resume(hosted)
                 if committed_seal(hosted.partition) is not None:
                     self._events.sealed(hosted)
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
             await self._close()
+        except LogContradicted:  # after a power cut the node would not know that those entries are committed
+            await self.witness.forbid_starts()
+            raise
         finally:
             await self.tasks.stop()
             self.calls.abandon()
@@ -206,6 +221,7 @@ class StorageNode:
         await self._stopping.wait()
         await self.elections.hand_over_all()
         await self.flusher.stop()
+        await self.witness.save()
         self.tasks.cancel()
 
     async def _become_steady(self) -> None:
@@ -244,13 +260,22 @@ class StorageNode:
         """Close all files as they are, as a killed process would."""
         self.replicas.close()
         self.log.close()
+        self._counts.close()
 
     # --- wiring: each step uses the parts of the steps before it, and adds its loops ---
+
+    def _build_witness(self, log_flushes: int) -> None:
+        identity, seams, topology = self.identity, self._seams, self.topology
+        run = identity.incarnation << RUN_BITS | seams.random.below(1 << RUN_BITS)
+        executor = seams.log_executor if self.settings.ephemeral else seams.counts_executor or seams.executor
+        self.witness = Witness(identity.node, run, identity.counted(log_flushes), self._counts, executor)
+        peers_answer = topology.enabled(Feature.ROLL_CALL) or not topology.nodes  # the copy may be damaged too
+        self.witness.roll_call.is_waiting = peers_answer and identity.incarnation > 1 and not self.settings.ephemeral
 
     def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
-        self.flusher = Flusher(self.log, self._seams.log_executor, clock)
+        self.flusher = Flusher(self.log, self._seams.log_executor, clock, witness=self.witness)
         reader = EntryReader(self.log, self._seams.executor)
         self.damaged_segments = DamagedSegments()
         fetcher = EntryFetcher(self.tasks, reader, self.damaged_segments)
@@ -264,6 +289,7 @@ class StorageNode:
             self.timing,
             self._random,
             lambda: topology().enabled(Feature.CONTROL_LANE),
+            self.witness,
         )
         self.hand_overs = HandOvers(clock, self.peers, topology)
         self.elections = ElectionTimers(clock, replicas, self.flusher, self.hand_overs, self.peers, self.timing)
@@ -327,6 +353,7 @@ class StorageNode:
             self._seams.cpu,
             lambda: self.plain.is_gone,
             has_key_service=self._seams.ring is not None,
+            stamp=self.witness.roll_call.stamp,
         )
         self.session = AdminSession(clock, self.reports, transport, settings.auto_admins, settings.report_interval)
         admin = AdminClient(transport, settings.auto_admins)
@@ -351,7 +378,9 @@ class StorageNode:
             self.plain,
             self._guard,
             self.replicas.touched,
+            HealthFile(seams.disk, settings.data, self.space),
         )
+        self._loops.append(partial(self._context.health_file.run, seams.executor))
         self._events: NodeEvents = NodeEvents(
             peers,
             ThriftySending(peers.link, self.settings.second_follower_delay),

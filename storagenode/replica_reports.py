@@ -8,11 +8,13 @@ from trizone.cluster.catalog.convert import split_to_wire
 from trizone.cluster.catalog.jobs import index_job_id
 from trizone.cluster.catalog.record_map import changed
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.troubles import Trouble
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.lease import NEVER
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import INDEX
 from trizone.storagenode.state.locked import committed_seal
@@ -23,8 +25,27 @@ SCAN_SECONDS = 0.9
 """The scan interval with more replicas: just under the default report interval."""
 
 
-def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.ReplicaReport:
-    """One replica as it is now. `filled`: the indexes that hold all of the partition."""
+def trouble_of(hosted: HostedReplica) -> Trouble | None:
+    """The first reason for which the replica does not work."""
+    replica, state = hosted.replica, hosted.health.state
+    troubles = {
+        Trouble.STRANDED: state is HealthState.STRANDED,
+        Trouble.REPAIRING: state is HealthState.REPAIRING,
+        Trouble.WAITING: replica.doubt.seconds and not replica.leader,
+        Trouble.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
+        Trouble.EMPTY: replica.lacks_state or replica.wanted_snapshot is not None,
+        Trouble.FULL: hosted.out_of_space,
+        Trouble.LOCKED: hosted.locked,
+        Trouble.REPLAYING: state is HealthState.REPLAYING,
+    }
+    return next((trouble for trouble, applies in troubles.items() if applies), None)
+
+
+def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[bytes, bytes]) -> node_pb2.ReplicaReport:
+    """One replica as it is now. `filled`: the indexes that hold all of the partition.
+
+    `sent`: the last key that each running backfill has sent, by reader.
+    """
     replica, applied = hosted.replica, hosted.partition.applied
     membership = replica.committed_membership
     return node_pb2.ReplicaReport(
@@ -39,7 +60,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
         size=applied.size,
         serving=hosted.serving,
         filled_indexes=sorted(filled),
-        jobs=_backfills(hosted) if hosted.serving else (),
+        jobs=_backfills(hosted, sent) if hosted.serving else (),
         membership_version=membership.version,
         voters=membership.voters,
         old_voters=membership.old_voters,
@@ -48,6 +69,8 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int]) -> node_pb2.Rep
         log_only=replica.log_only,
         locked=hosted.locked,
         split=_split_report(hosted),
+        trouble=trouble_of(hosted),
+        trouble_detail="; ".join(filter(None, (hosted.health.reason, hosted.health.obstacle))),
     )
 
 
@@ -63,9 +86,11 @@ def _split_report(hosted: HostedReplica) -> node_pb2.SplitReport | None:
     return report
 
 
-def _backfills(hosted: HostedReplica) -> list[node_pb2.JobProgress]:
+def _backfills(hosted: HostedReplica, sent: Mapping[bytes, bytes]) -> list[node_pb2.JobProgress]:
     return [
-        node_pb2.JobProgress(job=index_job_id(int(reader.id)), checkpoint=reader.fill.through[:HASH_SIZE])
+        node_pb2.JobProgress(
+            job=index_job_id(int(reader.id)), checkpoint=sent.get(reader.name, reader.fill.through)[:HASH_SIZE]
+        )
         for reader in hosted.partition.readers.all
         if reader.kind == INDEX and reader.fill is not None and not reader.fill.done
     ]
@@ -74,7 +99,16 @@ def _backfills(hosted: HostedReplica) -> list[node_pb2.JobProgress]:
 def replica_state(hosted: HostedReplica, filled: frozenset[int]) -> tuple[object, ...]:
     """Equal to an earlier one as long as `replica_report` would say the same. It takes a tenth of the time."""
     replica = hosted.replica
-    return replica.replica, hosted.steps, replica.commit, replica.lacks_state, replica.wanted_snapshot is None, filled
+    return (
+        replica.replica,
+        hosted.steps,
+        replica.commit,
+        replica.lacks_state,
+        replica.wanted_snapshot is None,
+        replica.ballot is None,
+        hosted.out_of_space,
+        filled,
+    )
 
 
 class ReplicaReports:
@@ -109,7 +143,9 @@ class ReplicaReports:
         wanted = self._states if partitions is None else sorted(filter(self._states.__contains__, partitions))
         for partition in wanted:
             if partition not in self._reports and (hosted := self._replicas.get(partition)) is not None:
-                self._reports[partition] = replica_report(hosted, self._propagation.filled(hosted))
+                self._reports[partition] = replica_report(
+                    hosted, self._propagation.filled(hosted), self._propagation.sent(hosted)
+                )
         return [self._reports[partition] for partition in wanted if partition in self._reports]
 
     def _refresh(self) -> None:

@@ -79,7 +79,9 @@ class Reports:
         is_encrypted: Callable[[], bool] = lambda: False,
         *,
         has_key_service: bool = False,
+        stamp: Callable[[], bytes] = bytes,
     ) -> None:
+        self._stamp = stamp
         self._is_encrypted, self._has_key_service = is_encrypted, has_key_service
         self._cpu = cpu
         self.replicas = ReplicaReports(clock, replicas, propagation)
@@ -115,6 +117,7 @@ class Reports:
             heard_nodes=self._heard(),
             cpu_busy=cpu.busy,
             cpu_spare=cpu.spare,
+            stamp=self._stamp(),
         )
 
     def state(self) -> NodeState:
@@ -134,6 +137,7 @@ class Reports:
             heard_nodes=self._heard(),
             cpu_busy=cpu.busy,
             cpu_spare=cpu.spare,
+            stamp=self._stamp(),
             unchanged=True,
         )
 

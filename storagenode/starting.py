@@ -10,16 +10,18 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.identity import Identity
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogFull
+from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogForgotten, LogFull
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
+from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Stores
 
@@ -30,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 
 def open_log(
-    disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: Stores
+    disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: Stores, counts: FlushCounts
 ) -> tuple[NodeLog, Recovered, LastStop]:
     """Read the shutdown markers, discard untrusted stores, and recover the log. Raises LogError, OSError."""
     data = settings.data
@@ -38,17 +40,27 @@ def open_log(
         # A fresh log would forget the votes of replicas that are still members.
         raise LogBroken(f"the node holds replicas, but its log is lost: {LogCorrupt.REMEDY}")
     stop = stop_files.last_stop(disk, data)
-    if stop is LastStop.KEEPS_CRASHING:
-        _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
-    stores.clear_staged()
-    stop_files.discard_untrusted(stop, stores)
-    stop_files.forget_clean(disk, data)
+
+    def before_writing(flushes: int) -> None:
+        """The stores of a node that has lost its log may be the last copy, so they go only now."""
+        if evidence := counts.loss(identity.node, identity.counted(flushes)):
+            raise LogForgotten(evidence)
+        if stop is LastStop.KEEPS_CRASHING:
+            _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
+        stores.clear_staged()
+        stop_files.discard_untrusted(stop, stores)
+        retire_crashing_stores(disk, data, stores)
+        stop_files.forget_clean(disk, data)
+
     log, recovered = NodeLog.open(
         disk,
         f"{data}/log",
         machine_crashed=stop is LastStop.MACHINE_CRASHED,
         segment_bytes=settings.log_segment_bytes,
+        before_writing=before_writing,
     )
+    if recovered.torn is not None:
+        _log.warning("the log ended with a flush that a power cut interrupted, which is dropped")
     try:
         stop_files.record_running(disk, data)
         stop_files.count_start(disk, data, stop)

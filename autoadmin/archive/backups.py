@@ -214,7 +214,7 @@ class BackupKeeper:
         return True
 
     async def _judge(self, reading: _Reading, backups: dict[str, Backup]) -> None:
-        """A snapshot that was taken after the backup's moment is the table itself, so it needs no second witness."""
+        """A snapshot from after the backup's moment has passed the stores' row sums, which outweigh their counts."""
         counts = {backup.items for backup in backups.values() if backup.exact} - {reading.items}
         if counts and (reading.snapshot is None or reading.snapshot.first <= reading.contents.time):
             await self._distrust(reading, backups, f"it has {reading.items} items, and the table had {min(counts)}")

@@ -1,6 +1,12 @@
-"""Copies a live table's items to the archive in key order, which splits do not change."""
+"""Copies a live table's items to the archive in key order, which splits do not change.
+
+A damaged store may hide items. So what a leader has sent counts only once that leader has verified its store in the
+same term. Otherwise the copy goes back and reads it again.
+"""
 
 from __future__ import annotations
+
+from typing import Final, NamedTuple
 
 from msgspec.structs import astuple
 
@@ -10,10 +16,26 @@ from trizone.autoadmin.archive.writer import TableWriter
 from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import RunBuilder
 from trizone.cluster.archive.manifest import Run, TableSnapshot, with_snapshot
+from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.keys import next_key
+
+ROUNDS: Final = 3
+"""A large partition is verified this often, which bounds what a change of its leader costs."""
+VERIFY_STEP_BYTES: Final = 128 << 10
+"""One step of a verification counts as a read of this size."""
+
+
+class _Unverified(NamedTuple):
+    """The items from `start` on, which the leader of `epoch` has sent."""
+
+    partition: int
+    epoch: int
+    start: bytes
+    size: int = 0
+    is_due: bool = False
 
 
 class SnapshotCopy:
@@ -25,29 +47,59 @@ class SnapshotCopy:
         self._pace = context.pace
         self._first = writer.saved.through if writer.saved.is_current else writer.saved.origin
         self._position = ALL_KEYS.low
+        self._unverified: _Unverified | None = None
+        self._starts: list[bytes] = []  # of each run
         self.runs: list[Run] = []
 
     @property
     def is_read(self) -> bool:
-        """Whether all items are uploaded."""
-        return self._position >= ALL_KEYS.high
+        """Whether all items are uploaded and verified."""
+        return self._position >= ALL_KEYS.high and self._unverified is None
 
     async def step(self) -> None:
         """Upload the next run. Raises ApiError and ObjectStoreError."""
-        builder, start = RunBuilder(), self._position
-        while start < ALL_KEYS.high and builder.raw_size < manifests.RUN_BYTES:
-            try:
-                partition = self._calls.topology.partition_for(self._writer.folder.table, start)
-            except LookupError:
-                raise unavailable("The table was deleted") from None
-            found = (await read_partition(self._calls, partition, storage_pb2.ArchiveRead(items_from=start))).archive
-            if found.last_key:
-                builder.add(found.rows, start, found.last_key)
-                await self._pace(len(found.rows), busy=found.busy)
-            start = next_key(found.last_key) if found.more else partition.high
+        builder, start, unverified, checked = RunBuilder(), self._position, self._unverified, 0
+        while (start < ALL_KEYS.high or unverified) and max(builder.raw_size, checked) < manifests.RUN_BYTES:
+            verifies = unverified is not None and unverified.is_due
+            partition = self._partition_for(unverified.start if unverified else start)
+            request = storage_pb2.ArchiveRead(verify=True) if verifies else storage_pb2.ArchiveRead(items_from=start)
+            reply = await read_partition(self._calls, partition, request)
+            found = reply.archive
+            unverified = unverified or _Unverified(partition.id, found.epoch, start)
+            if (unverified.partition, unverified.epoch) != (partition.id, found.epoch):
+                self._go_back_to(unverified.start)
+                return
+            if found.verifying:
+                checked += VERIFY_STEP_BYTES
+                await self._pace(VERIFY_STEP_BYTES, busy=found.busy)
+            elif verifies:
+                unverified = None
+            else:
+                if found.last_key:
+                    builder.add(found.rows, start, found.last_key)
+                    await self._pace(len(found.rows), busy=found.busy)
+                start = next_key(found.last_key) if found.more else partition.high
+                size = unverified.size + len(found.rows)
+                is_due = not found.more or size >= max(manifests.RUN_BYTES, reply.size / ROUNDS)
+                unverified = unverified._replace(size=size, is_due=is_due)
         if builder.raw_size:
             self.runs.append(await self._writer.put_run(builder))
-        self._position = start
+            self._starts.append(self._position)
+        self._position, self._unverified = start, unverified
+
+    def _partition_for(self, key: bytes) -> Partition:
+        try:
+            return self._calls.topology.partition_for(self._writer.folder.table, key)
+        except LookupError:
+            raise unavailable("The table was deleted") from None
+
+    def _go_back_to(self, key: bytes) -> None:
+        """Forget the runs with items from this key on. The sweep deletes their objects."""
+        key = min(key, self._unverified.start) if self._unverified else key
+        while self._position > key and self.runs:
+            self._position = self._starts.pop()
+            self.runs.pop()
+        self._position, self._unverified = min(self._position, key), None
 
     async def finish(self) -> None:
         """Add the snapshot to the manifest. The table's changes must have been flushed after the last step."""

@@ -19,7 +19,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL, check_level
 from trizone.cluster.ids import random_id
 from trizone.cluster.wire import admin_pb2, members_pb2, replication_pb2
 from trizone.replication.membership import UNKNOWN
-from trizone.replication.messages import NORMAL, AppendReply, VoteReply
+from trizone.replication.messages import NORMAL, AppendReply, VoteReply, is_binding_vote
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.replica import Replica
 
@@ -68,7 +68,9 @@ class Gathering:
             record = msgspec.structs.replace(record, epoch=1, base_position=1, base_epoch=1, applied=1)
         if not record.group and (not member.peers or stored.catalog is not None):
             record = self._in_group(record, Join(self._new_group(), founding([record.replica])))
-        await self._write(msgspec.structs.replace(record, incarnation=record.incarnation + 1))
+        record = msgspec.structs.replace(record, incarnation=record.incarnation + 1)
+        member.witness = member.new_witness(record)
+        await self._write(record)
         member.restored(stored.catalog)
         if member.record.group:
             member.open(restarted=member.record.incarnation > 1)
@@ -235,8 +237,13 @@ class Gathering:
                 group,
             )
         addressed = frame.group and frame.group == group and frame.to_replica == own
-        if addressed and frame.supported_level >= required and member.core is not None:
+        roll_call = member.witness.roll_call
+        # A stamp for another replica at this address says nothing about this one.
+        counts = frame.to_replica in (0, own) and roll_call.hear(frame.from_replica, frame.stamp)
+        counts = counts and frame.supported_level >= required
+        if addressed and counts and member.core is not None and member.witness.admits(member.core):
             await self._answer(frame, member.core, content)
+        content.stamp = roll_call.stamp(frame.from_replica)
         content.MergeFrom(members_pb2.Reply(**vars(self._identity())))
         return content.SerializeToString()
 
@@ -254,6 +261,7 @@ class Gathering:
     async def _step(self, frame: members_pb2.Frame, core: Replica, reply: members_pb2.Reply) -> None:
         member, message = self._member, message_of(frame)
         assert message is not None
+        member.witness.has_heard_votes |= is_binding_vote(message)
         effects = core.step(message, member.clock.boottime())
         member.perform(effects)
         for answer in effects.send_at_once:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Coroutine
+from functools import partial
 from random import Random
 from typing import Any, Protocol
 
@@ -20,10 +21,11 @@ from trizone.autoadmin.consensus.peers import MemberContact, Peer
 from trizone.autoadmin.consensus.proposals import PendingChanges
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.replicated_log import ReplicatedLog
-from trizone.autoadmin.consensus.state import StateError, StateStore
+from trizone.autoadmin.consensus.state import StateError, StateStore, damaged
 from trizone.autoadmin.consensus.wire import PARTITION, change_from_wire, decode_change, encode_change
+from trizone.autoadmin.consensus.witness import MemberWitness
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import SUPPORTED_LEVEL, too_old
+from trizone.cluster.features import SUPPORTED_LEVEL, Feature, too_old
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -35,7 +37,7 @@ from trizone.replication.effects import Effects, Fetch, Install
 from trizone.replication.heartbeats import FollowerBeats, LeaderBeats
 from trizone.replication.lease import NEVER
 from trizone.replication.membership import UNKNOWN, Membership
-from trizone.replication.messages import NORMAL, AppendReply, Entry, Message, VoteReply
+from trizone.replication.messages import NORMAL, AppendReply, Entry, Message, VoteReply, is_binding_vote
 from trizone.replication.replica import Replica
 from trizone.replication.timing import Timing
 
@@ -105,6 +107,10 @@ class AdminMember:
         self.core: Replica | None = None
         self.tasks = Tasks()
         self._machine = machine
+        self._settings = settings
+        self.new_witness = partial(MemberWitness, settings, store.counts, executor, random)
+        self.witness: MemberWitness
+        """Set once the member's record is loaded."""
         self._dice = Random(random.below(1 << 62))
         self._applied = 0
         self._snapshot: CatalogChange | None = None
@@ -156,6 +162,7 @@ class AdminMember:
         """Participate in the group until `stop`."""
         self.start_work(self.log.run(self._flushed, self._start_over))
         self.start_work(self._run_deadlines())
+        self.witness.start(self.tasks, lambda: self.core)
         for peer in self.peers:
             self.start_work(peer.run())
 
@@ -169,6 +176,8 @@ class AdminMember:
         while waited < STOP_SECONDS and self.core is not None and self.core.role == "leader" and self._heirs(self.core):
             await asyncio.sleep(_STOP_STEP_SECONDS)
             waited += _STOP_STEP_SECONDS
+        if self.core is not None:
+            await self.witness.save()
         await self.tasks.stop()
 
     def hand_over(self) -> None:
@@ -204,6 +213,7 @@ class AdminMember:
             now=now,
             restarted_at=now if restarted and not alone else NEVER,
             contact=self.contact,
+            doubt_seconds=self._settings.roll_call_seconds if self.witness.roll_call.is_waiting else 0.0,
         )
         if alone:
             self.perform(self.core.elections.stand(now))
@@ -240,6 +250,8 @@ class AdminMember:
 
     def perform(self, effects: Effects) -> None:
         """Perform the core's effects in order."""
+        if self.record.flushes or self._machine.catalog.topology.enabled(Feature.ROLL_CALL):
+            self.log.witness = self.witness
         if effects.save is not None:
             self.log.save(effects.save)
         if effects.covered is not None:
@@ -261,12 +273,15 @@ class AdminMember:
             self._load(*effects.load)
         if effects.install is not None:
             self.start_work(self._install(effects.install))
+        if self.core is not None and self.core.is_contradicted:
+            self.tasks.fail(damaged(self._settings.data, "the other members have lost changes that it has committed"))
         self._tell_commit()
         self._deadline_moved.set()
 
     def take(self, message: Message) -> None:
         """A message for the core that needs no answer."""
-        if self.core is not None:
+        if self.core is not None and self.witness.admits(self.core):
+            self.witness.has_heard_votes |= is_binding_vote(message)
             self.perform(self.core.step(message, self.clock.boottime()))
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:

@@ -18,7 +18,7 @@ Before each value stands a CRC-32 of key and value. All but the first two are th
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
 import msgspec
@@ -64,6 +64,10 @@ class MemberRecord(msgspec.Struct, frozen=True):
     base_epoch: int = 0
     applied: int = 0
     format: int = FORMAT
+    flushes: int = 0
+    """For the roll call. An older release would reset it, so it stays 0 until none can return."""
+    records_sum: int | None = None
+    """Only in the stored form: the sum of all other records' checksums. Older releases write none."""
 
 
 class _Head(msgspec.Struct, frozen=True):
@@ -111,7 +115,21 @@ def writes(write: StateWrite) -> Iterator[tuple[bytes, bytes | None]]:
         yield key, with_checksum(key, _ENTRY.pack(entry.epoch, entry.kind) + entry.payload)
     for change in write.changes:
         yield from _catalog_writes(change)
-    yield MEMBER, with_checksum(MEMBER, msgspec.json.encode(write.member))
+
+
+def member_value(member: MemberRecord, records_sum: int | None) -> bytes:
+    """The value of the key `MEMBER`, which ends each write."""
+    return with_checksum(MEMBER, msgspec.json.encode(msgspec.structs.replace(member, records_sum=records_sum)))
+
+
+def checksum_of(value: bytes | None) -> int:
+    """A record's part of the sum; 0 for no record."""
+    return int.from_bytes((value or b"")[:_CHECKSUM_BYTES], "little")
+
+
+def sum_of(found: Iterable[tuple[bytes, bytes]]) -> int:
+    """The sum over all records but `MEMBER`."""
+    return sum(checksum_of(value) for key, value in found if key != MEMBER)
 
 
 def cleared(write: StateWrite) -> Iterator[tuple[bytes, bytes]]:
@@ -189,7 +207,7 @@ def _checked(key: bytes, value: bytes) -> bytes:
     return body
 
 
-def read(found: Iterable[tuple[bytes, bytes]]) -> StoredState:
+def read(found: Sequence[tuple[bytes, bytes]]) -> StoredState:
     """Decode all records, given in key order. Raises Damaged and TooOldError."""
     records = {key: _checked(key, value) for key, value in found}
     check_level(int(records.get(REQUIRED, 0)))
@@ -199,6 +217,11 @@ def read(found: Iterable[tuple[bytes, bytes]]) -> StoredState:
     entries = tuple(_entry(key, body) for key, body in records.items() if _is(key, LOG))
     if member is not None:
         _check_log(member, entries)
+        if member.records_sum not in (None, sum_of(found)):
+            raise Damaged("records are missing, or are older than the others")
+        member = msgspec.structs.replace(member, records_sum=None)
+    elif entries or (records and msgspec.json.decode(records.get(CATALOG, b"{}")).get("format") != 1):
+        raise Damaged("the member's own record is missing")
     return StoredState(member, entries, _catalog(records))
 
 

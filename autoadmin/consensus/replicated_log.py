@@ -21,6 +21,7 @@ import msgspec
 from trizone.autoadmin.catalog.changes import CatalogChange
 from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, StoredState
 from trizone.autoadmin.consensus.state import StateError, StateStore
+from trizone.cluster.flush_counts import Witness
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.effects import Covered, HardState
 from trizone.replication.log import LogSummary
@@ -50,6 +51,8 @@ class ReplicatedLog:
         self._dirty = False
         self.writing = False
         self.flushes = 0
+        self.witness: Witness | None = None
+        """Flushes are counted once it is set."""
         self._callbacks: list[Callable[[bool], None]] = []
         self._wanted = asyncio.Event()
 
@@ -213,19 +216,29 @@ class ReplicatedLog:
         await self._flush(lambda _position, _epoch: None)
 
     async def _flush(self, flushed: Callable[[int, int], None]) -> None:
+        if self.witness is not None:
+            self.record = msgspec.structs.replace(self.record, flushes=self.record.flushes + 1)
         write, last = self._next_write(), self.last_position
         epoch = self.epoch_at(last)
         self._pending, self._covered = [], None
         self._restarts = self._dirty = False
         self.writing = True
         try:
-            await self._executor.run(partial(self._store.write, write))
+            if self.witness is not None and self.witness.has_heard_votes:
+                await self.witness.save()
+            await self._executor.run(partial(self._write_and_count, write))
         finally:
             self.writing = False
         self.flushes += 1
         self._unsaved = [(at, change) for at, change in self._unsaved if at > write.member.applied]
         if last:
             flushed(last, epoch)
+
+    def _write_and_count(self, write: StateWrite) -> None:
+        self._store.write(write)
+        if self.witness is not None:
+            self.witness.roll_call.flushes = write.member.flushes
+            self.witness.mark(write.member.flushes)
 
     def _next_write(self) -> StateWrite:
         if self._covered is not None:

@@ -11,10 +11,23 @@ from typing import Protocol
 
 import lmdb
 
-from trizone.autoadmin.consensus.records import Damaged, StateWrite, StoredState, cleared, read, writes
+from trizone.autoadmin.consensus.records import (
+    MEMBER,
+    Damaged,
+    StateWrite,
+    StoredState,
+    checksum_of,
+    cleared,
+    member_value,
+    read,
+    sum_of,
+    writes,
+)
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, Ballast
 from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 
 MAP_BYTES = 1 << 30
@@ -26,6 +39,8 @@ class StateError(Exception):
 
 class StateStore(Protocol):
     """A member's durable store. All calls block."""
+
+    counts: FlushCounts
 
     def load(self) -> StoredState:
         """Load the whole state. Raises StateError."""
@@ -57,14 +72,18 @@ class LmdbState:
             raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
         self._environment: lmdb.Environment | None = None
         self._ballast = Ballast(self._disk, directory, ADMIN_BALLAST_BYTES)
+        self._sum: int | None = None
         try:
+            if damage := structural_damage(f"{directory}/state"):
+                raise Damaged(damage)
             self._with_ballast(self._opened)
+            self.counts = FlushCounts(self._disk if syncs else None, f"{directory}/state")
         except OSError as error:
             os.close(self._lock)
             raise StateError(f"The state in {directory} cannot be opened: {error.strerror}.") from error
-        except lmdb.Error as error:
+        except (lmdb.Error, Damaged) as error:
             os.close(self._lock)
-            raise _damaged(directory, error) from error
+            raise damaged(directory, error) from error
         self._disk.sync_directory(directory)
 
     def _opened(self) -> lmdb.Environment:
@@ -96,9 +115,11 @@ class LmdbState:
         """Load the whole state. Raises StateError if a record is damaged."""
         try:
             with self._opened().begin() as transaction:
-                return read((bytes(key), bytes(value)) for key, value in transaction.cursor())
+                found = _records(transaction)
+            self._sum = sum_of(found)
+            return read(found)
         except (lmdb.Error, Damaged) as error:
-            raise _damaged(self._directory, error) from error
+            raise damaged(self._directory, error) from error
 
     def write(self, write: StateWrite) -> None:
         """Write it in one transaction, which is on the disk when this returns. Raises OSError."""
@@ -111,33 +132,43 @@ class LmdbState:
 
     def _commit(self, write: StateWrite) -> None:
         with self._opened().begin(write=True) as transaction:
+            total = sum_of(_records(transaction)) if self._sum is None else self._sum
             for first, end in cleared(write):
-                _clear(transaction, first, end)
+                total -= _clear(transaction, first, end)
             for key, value in writes(write):
-                if value is None:
-                    transaction.delete(key)
-                else:
-                    transaction.put(key, value)
+                before = transaction.pop(key) if value is None else transaction.replace(key, value)
+                total += checksum_of(value) - checksum_of(before)
+            transaction.put(MEMBER, member_value(write.member, total))
+        self._sum = total
 
     def close(self) -> None:
         """Close the environment and let another process have it."""
         self._close_environment()
+        self.counts.close()
         os.close(self._lock)
 
     def _close_environment(self) -> None:
-        environment, self._environment = self._environment, None
+        environment, self._environment, self._sum = self._environment, None, None
         if environment is not None:
             environment.close()
 
 
-def _clear(transaction: lmdb.Transaction, first: bytes, end: bytes) -> None:
-    cursor = transaction.cursor()
+def _records(transaction: lmdb.Transaction) -> list[tuple[bytes, bytes]]:
+    return [(bytes(key), bytes(value)) for key, value in transaction.cursor()]
+
+
+def _clear(transaction: lmdb.Transaction, first: bytes, end: bytes) -> int:
+    """Delete a range of records, and return their sum."""
+    cursor, total = transaction.cursor(), 0
     if cursor.set_range(first):
         while cursor.key() and bytes(cursor.key()) < end:  # after the last key of all it is empty
+            total += checksum_of(bytes(cursor.value()))
             cursor.delete()
+    return total
 
 
-def _damaged(directory: str, reason: object) -> StateError:
+def damaged(directory: str, reason: object) -> StateError:
+    """The error for a state that must not be used, with its remedy."""
     return StateError(
         f"The state in {directory} is damaged ({reason}): move the folder {directory}/state away; this auto-admin then "
         "rejoins the other members or, if there are none, takes the newest catalog that the storage nodes hold."
@@ -148,6 +179,7 @@ class MemoryState:
     """An in-memory state store, for clusters without persistence and for tests."""
 
     def __init__(self) -> None:
+        self.counts = FlushCounts()
         self._records: dict[bytes, bytes] = {}
 
     def load(self) -> StoredState:
@@ -165,6 +197,7 @@ class MemoryState:
                 records.pop(key, None)
             else:
                 records[key] = value
+        records[MEMBER] = member_value(write.member, None)
         self._records = records
 
     def close(self) -> None:

@@ -220,6 +220,19 @@ spec:
           annotations:
             summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged, and no other one is whole"
             runbook_url: docs/using/troubleshooting.md#trizonereplicabeyondrepair
+        - alert: TrizoneReplicaNotWorking
+          expr: trizone_storagenode_replicas_not_working > 0
+          for: 10m
+          labels: { severity: ticket }
+          annotations:
+            summary: "{{ $value }} replicas on {{ $labels.instance }} are {{ $labels.state }}"
+            runbook_url: docs/using/troubleshooting.md#trizonereplicanotworking
+        - alert: TrizoneNodeDataUnusable
+          expr: trizone_autoadmin_nodes_failed > 0 and on (instance) trizone_autoadmin_leads == 1
+          labels: { severity: page }
+          annotations:
+            summary: "{{ $value }} storage nodes have stopped because of their data; trizone status has the remedy"
+            runbook_url: docs/using/troubleshooting.md#trizonenodedataunusable
         - alert: TrizoneIndexLag
           expr: >-
             max by (region, table, index)

@@ -8,13 +8,15 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.ids import random_id
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
 from trizone.formats.export_lines import Records
-from trizone.router.jobs.run import JobContext
+from trizone.router.jobs.run import JobContext, JobFailedError
 
 PAGE_BYTES: Final = 256 << 10
 PAGE_ROWS: Final = 2_000
@@ -37,22 +39,36 @@ async def scan_table(
 ) -> AsyncIterator[RecordPage]:
     """The items from `position` on, read consistently. `selection` may have a key range, a filter and a projection."""
     start, end = position or selection.start or ALL_KEYS.low, selection.end or ALL_KEYS.high
+    scan = random_id(context.random)
     while start < end:
-        table = context.table(table_id)
+        context.table(table_id)  # raises if it was deleted
         partition = context.executor.topology.partition_for(table_id, start)
-        query = storage_pb2.Query(consistent=True, unmetered=True, limit=PAGE_ROWS, max_bytes=PAGE_BYTES)
+        query = storage_pb2.Query(consistent=True, unmetered=True, limit=PAGE_ROWS, max_bytes=PAGE_BYTES, scan=scan)
         query.MergeFrom(selection)
         query.start, query.end = start, min(end, partition.high)
         try:
-            reply = await context.executor.call(Call.to(partition, table, query))
+            page = await _read(context, partition, query)
+            if not page.last_key:
+                query.is_recheck, query.limit = True, 1
+                await _read(context, partition, query)
         except StalePlanError:
             await asyncio.sleep(PAUSE_S)
             continue
+        start = next_key(page.last_key) if page.last_key else query.end
+        items = list(map(bytes, _items.decode(b"[%b]" % page.items)))
+        yield RecordPage(items, page.size, start, fraction_at(start))
+
+
+async def _read(context: JobContext, partition: Partition, query: storage_pb2.Query) -> storage_pb2.QueryReply:
+    """One page, once the leader has verified its store."""
+    while True:
+        reply = await context.executor.call(Call.to(partition, context.table(partition.table), query))
         if reply.HasField("failure"):
             raise failure(reply)
-        start = next_key(reply.query.last_key) if reply.query.last_key else query.end
-        items = list(map(bytes, _items.decode(b"[%b]" % reply.query.items)))
-        yield RecordPage(items, reply.query.size, start, fraction_at(start))
+        if reply.query.damaged:
+            raise JobFailedError("InternalServerError", "A disk was damaged during the export. Start it again")
+        if not reply.query.verifying:
+            return reply.query
 
 
 def fraction_at(key: bytes) -> float:

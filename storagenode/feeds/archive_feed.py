@@ -26,6 +26,7 @@ from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, R
 from trizone.storagenode.state.changes.slices import has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep.unsafe_recovery import AHEAD
 
 STALLED_S: Final = 30.0
@@ -71,7 +72,12 @@ class ArchiveFeeds:
         applied = hosted.partition.applied
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from)
-            rows.busy = self._is_busy()
+            rows.busy, feed.verification = self._is_busy(), None
+        elif request.verify:
+            feed.verification = feed.verification or Verification(hosted.store)
+            rows = storage_pb2.ArchiveRows(verifying=not feed.verification.step(), busy=self._is_busy())
+            if not rows.verifying:
+                feed.verification = None
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -95,6 +101,8 @@ class ArchiveFeed(Feed):
 
     def __init__(self, feeds: ArchiveFeeds, hosted: HostedReplica, reader: Reader) -> None:
         super().__init__(hosted, reader)
+        self.verification: Verification | None = None
+        """It began after the archiver's last read of items."""
         self._feeds = feeds
         self._confirmed = reader.position
         self._served = -1  # the position of the last reply

@@ -190,6 +190,7 @@ class Propagation:
     def __init__(self, loop: ReaderLoop, clock: Clock, requests: RequestExecutor) -> None:
         self._loop = loop
         self._clock = clock
+        self.sent = loop.sent
         sender = partial(IndexSender, loop, requests, _SharedImages())
         loop.register(INDEX, Consumer(sender, checkpoint_items=CHECKPOINT_ITEMS))
 

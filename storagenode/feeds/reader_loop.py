@@ -19,14 +19,14 @@ from typing import Final
 
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
-from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import NO_READERS, ChangeReaders
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
-from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
 
 TICK_SECONDS: Final = 5.0
 TURN_SECONDS, TURN_PARTITIONS = 0.002, 16
@@ -50,6 +50,7 @@ class _OpenReader:
     """Items read since the last checkpoint."""
     fill_entry: int = 0
     """The position of the last backfill entry proposed."""
+    backfill: Backfill | None = None
     filled: bool = False
     parent: ParentWait | None = None
     """Set until the reader has finished the parent partition."""
@@ -102,6 +103,11 @@ class ReaderLoop:
         """The open feeds of one partition, or of all."""
         partitions = self._led.values() if hosted is None else [self._led.get(hosted)]
         return [each.feed for led in partitions if led is not None for each in led.readers.values()]
+
+    def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
+        """The last key that each backfill of this term has sent, by reader."""
+        readers = self._led[hosted].readers if hosted in self._led else {}
+        return {name: each.backfill.through for name, each in readers.items() if each.backfill is not None}
 
     # --- scheduling ---
 
@@ -165,8 +171,8 @@ class ReaderLoop:
         """Have a damaged replica repaired, and try again. Readers never skip a row."""
         try:
             yield
-        except (CorruptItem, StoreBroken) as error:
-            hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+        except DAMAGE as error:
+            hosted.found_damage(error)
             self.wake_later(hosted)
 
     # --- one partition ---
@@ -258,12 +264,14 @@ class ReaderLoop:
                 self._report()
         elif not fill.done and each.fill_entry <= hosted.partition.applied.position:
             now = self._clock.boottime()
+            each.backfill = backfill = each.backfill or Backfill(each.feed, fill)
             if now - self._filled_at < BUSY_FILL_SECONDS and self._is_busy():
                 self.wake_later(hosted)
-            elif (entry := each.feed.fill_step(fill)) is None:
-                each.fill_entry = 0
-            else:
+            elif (entry := backfill.step(fill)) is not None:
                 self._filled_at, each.fill_entry = now, hosted.propose(entry)
+            elif backfill.is_verifying:
+                self._filled_at = now
+                self.wake(hosted)
 
     def _checkpoint_due(self, each: _OpenReader) -> bool:
         if each.parent is not None or each.feed.hosted.partition.readers.span.end:  # a child waits for this

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Iterable
 from itertools import pairwise
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.cluster.runtime.clock import Clock
-from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import TableStream
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.stream_ranges import StreamRange
@@ -22,14 +20,13 @@ from trizone.storagenode.state.changes.stream_shards import (
     shards_from,
 )
 from trizone.storagenode.state.changes.streams import has_changes
-from trizone.storagenode.storage.store import Store, StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
+from trizone.storagenode.storage.store import Store
 
 CHECKS_PER_LIFETIME = 4
 CHECK_SECONDS_MAX = 60.0
 EXPIRED_MAX = 256
 """Shards that one entry removes."""
-
-_log = logging.getLogger(__name__)
 
 
 class ShardRollover:
@@ -63,8 +60,8 @@ class ShardRollover:
             if hosted.serving and hosted.partition.readers.streams:
                 try:
                     self._check(hosted)
-                except (CorruptItem, StoreBroken) as error:
-                    _log.error("partition %d cannot roll its shards over: %s", hosted.partition_id, error)
+                except DAMAGE as error:
+                    hosted.found_damage(error)
                 await asyncio.sleep(0)
 
     def _check(self, hosted: HostedReplica) -> None:

@@ -36,3 +36,23 @@ class LogCorrupt(LogError):  # noqa: N818
 
 class LogUnreadable(LogCorrupt):
     """The disk fails to read durable data. This is treated as corruption."""
+
+
+class LogForgotten(LogBroken):
+    """The node has provably lost flushes, so it must not vote or acknowledge again."""
+
+    def __init__(self, evidence: str) -> None:
+        super().__init__(
+            f"its disk is damaged, or was restored from an older copy ({evidence}): {LogCorrupt.REMEDY}. "
+            "If the other nodes have lost data too, keep the folder and see `trizone node recover --help`"
+        )
+
+
+class LogContradicted(LogBroken):
+    """A leader's log differs from this node's in a committed entry."""
+
+    def __init__(self, partition: int) -> None:
+        super().__init__(
+            f"the other replicas of partition {partition} have lost acknowledged writes, and have gone on without "
+            f"them. Keep this node's data folder, which has the only copy. To go on too, {LogCorrupt.REMEDY}"
+        )

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import threading
 from array import array
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -24,7 +24,7 @@ from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.log.frames import BLOCK, FRAME_HEADER_BYTES
 from trizone.storagenode.log.index import LocalReplica, is_consecutive, location, segment_and_offset
 from trizone.storagenode.log.records import HEADER, HEADER_BYTES, frame_entries
-from trizone.storagenode.log.recovery import Scan, Torn, scan
+from trizone.storagenode.log.recovery import Scan, Torn, cut_tail, scan
 from trizone.storagenode.log.segments import Segments
 
 SEGMENT_BYTES: Final = 64 << 20
@@ -62,6 +62,8 @@ class Recovered:
     torn: Torn | None
     """The unfinished flush that a power cut left, which was cut off."""
     bytes_read: int
+    flushes: int
+    """How many batches were ever written, apart from those of starts."""
 
 
 @dataclass(slots=True)
@@ -98,17 +100,22 @@ class NodeLog:
         machine_crashed: bool,
         segment_bytes: int = SEGMENT_BYTES,
         reserve_segments: int = RESERVE_SEGMENTS,
+        before_writing: Callable[[int], None] = lambda _: None,
     ) -> tuple[NodeLog, Recovered]:
         """Read the log back, make its tail durable and count this start.
 
-        `machine_crashed`: the machine went down without a clean stop (`storagenode.storage.stop_files`). Raises
-        LogCorrupt, LogFull, LogBroken, and OSError if files cannot be read.
+        `machine_crashed`: the machine went down without a clean stop (`storagenode.storage.stop_files`).
+        `before_writing` gets the count of flushes while the files are unchanged, and may refuse the log.
+
+        Raises LogCorrupt, LogFull, LogBroken, and OSError if files cannot be read.
         """
         if segment_bytes % BLOCK:
             raise ValueError(f"a segment is a multiple of {BLOCK} bytes")
         segments = Segments(disk, directory, segment_bytes, reserve_segments)
         try:
             found = scan(segments, machine_crashed=machine_crashed)
+            before_writing(flushes := found.flushes)
+            cut_tail(segments, found)
             log = cls(segments, segment_bytes, found)
             log._files.rewrite_tail(found)
             log._waiting.add_record(records.INCARNATION, 0, found.index.incarnation + 1, 0)
@@ -120,7 +127,7 @@ class NodeLog:
             segments.close()
             raise
         replicas = {partition: _recovered(partition, replica) for partition, replica in found.index.replicas.items()}
-        return log, Recovered(replicas, log._index.incarnation, found.torn, found.bytes_read)
+        return log, Recovered(replicas, log._index.incarnation, found.torn, found.bytes_read, flushes)
 
     # Appending: cheap, on the event loop.
 

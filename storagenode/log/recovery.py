@@ -6,7 +6,10 @@ Three rules classify an incomplete frame.
    corruption. The next segment's first batch number shows where a segment ended.
 2. Bodies are written first (`frames.py`), so only a power cut can leave a header without its body. This is a torn tail
    if it is the last frame and the machine crashed; otherwise it is corruption.
-3. A missing header marks the end of the log. Any frame started there was never finished or acknowledged.
+3. A missing header marks the end of the log.
+
+Damage to the last frames can look like rule 2 or 3. The node tells them apart by its count of flushes, which it keeps
+outside the log (`trizone.cluster.flush_counts`).
 
 After a machine crash, every segment is read and verified. Otherwise full segments are indexed from their summaries
 (`summary.py`), and damage in them is detected on a later read.
@@ -58,12 +61,14 @@ class Scan:
     torn: Torn | None = None
     bytes_read: int = 0
 
+    @property
+    def flushes(self) -> int:
+        """All frames that the log has ever had, except the one that each segment and each start begins with."""
+        return self.next_batch - 1 - self.segment - self.index.incarnation
+
 
 def scan(segments: Segments, *, machine_crashed: bool) -> Scan:
-    """Read every segment. Raises LogCorrupt.
-
-    If the newest segment has no complete frame, it becomes a spare again. A torn frame is erased.
-    """
+    """Read every segment, and change nothing. Raises LogCorrupt."""
     found = Scan()
     numbers = list(segments.numbers)
     for number in numbers:
@@ -78,12 +83,17 @@ def scan(segments: Segments, *, machine_crashed: bool) -> Scan:
             raise LogCorrupt(number, 0, f"batch {found.next_batch} is not whole")
         if _is_torn(data, number, offset, found, may_be_torn=machine_crashed and number == numbers[-1]):
             found.torn = Torn(number, offset)
-            segments.erase(number, offset, BLOCK)
-        if offset == 0:
-            segments.recycle(number)
-        else:
+        if offset:
             found.segment, found.end = number, offset
     return found
+
+
+def cut_tail(segments: Segments, found: Scan) -> None:
+    """Erase a torn frame. If the newest segment has no complete frame, it becomes a spare again."""
+    if found.torn is not None:
+        segments.erase(found.torn.segment, found.torn.offset, BLOCK)
+    if segments.numbers and segments.numbers[-1] != found.segment:
+        segments.recycle(segments.numbers[-1])
 
 
 def _scan_summary(segments: Segments, number: int, found: Scan) -> bool:

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from trizone.replication.messages import Entry
-from trizone.storagenode.storage.errors import StoreFull
-from trizone.storagenode.storage.store import Store, StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE, StoreFull
+from trizone.storagenode.storage.store import Store
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
 
@@ -53,7 +53,7 @@ class ApplyQueue:
         except BaseException as error:
             applied = self._store.applied().position
             self.entries = [entry for entry in entries if entry.position > applied] + self.entries
-            self.paused = expected = isinstance(error, StoreFull | StoreBroken)
+            self.paused = expected = isinstance(error, (StoreFull, *DAMAGE))
             self._failed(error)
             if not expected:
                 raise

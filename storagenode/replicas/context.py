@@ -12,11 +12,13 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.dynamo.table import TableKeys, decode_table
 from trizone.replication.messages import Message
 from trizone.storagenode.capacity.meters import Meters
+from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.identity import DowngradeGuard
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
@@ -48,6 +50,7 @@ class ReplicaContext:
     guard: DowngradeGuard
     touched: set[int]
     """`ReplicaDirectory.touched`."""
+    health_file: HealthFile
 
     @property
     def short_of_space(self) -> bool:
@@ -126,11 +129,8 @@ class ReplicaEvents(Protocol[Hosted]):
         """The replica's deadline may have changed."""
         ...
 
-    def damaged(self, hosted: Hosted, reason: str, *, hidden: bool, disowned: bool = False) -> None:
-        """Start a repair of corrupt rows. `hidden`: even rows that pass their checksums may be wrong or missing.
-
-        `disowned`: the replica's own snapshot and log cannot repair them.
-        """
+    def damaged(self, hosted: Hosted, fault: Damage, reason: str) -> None:
+        """Start a repair of the replica's store."""
         ...
 
     def log_damaged(self, hosted: Hosted, error: LogCorrupt) -> None:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from trizone.cluster.flush_counts import Witness
 from trizone.cluster.monitoring.histogram import Histogram
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -43,7 +44,9 @@ class Flusher:
         executor: BlockingExecutor,
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        witness: Witness | None = None,
     ) -> None:
+        self._witness = witness
         self._log = log
         self._executor = executor
         self._clock = clock
@@ -137,7 +140,10 @@ class Flusher:
         while left > 0:  # one batch, unless more waits than a batch may hold
             batch = self._log.take()
             self._started_at = began = self._clock.boottime()
-            await self._write(batch)
+            if self._witness is not None and self._witness.has_heard_votes:
+                await asyncio.gather(self._write(batch), self._witness.save())
+            else:
+                await self._write(batch)
             self._log.written(batch)
             self._started_at = None
             self.flushes += 1
@@ -154,7 +160,7 @@ class Flusher:
         """Write one batch. On a full disk, wait for space: nothing is acknowledged until it is durable."""
         while True:
             try:
-                await self._executor.run(partial(self._log.write, batch))
+                await self._executor.run(partial(self._write_and_count, batch))
             except LogFull as error:
                 if not self.full:
                     _log.error("the disk is full (%s): growing writes are refused until there is room", error)
@@ -167,6 +173,12 @@ class Flusher:
                     _log.warning("there is room on the disk again")
                 self.full = False
                 return
+
+    def _write_and_count(self, batch: Batch) -> None:
+        self._log.write(batch)
+        if (witness := self._witness) is not None:
+            witness.roll_call.flushes += 1
+            witness.mark(witness.roll_call.flushes)
 
     async def _trim(self) -> None:
         if self._floor is None:

@@ -10,14 +10,15 @@ from functools import partial
 
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import common_pb2, node_pb2
+from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.table import Table
 from trizone.replication.effects import NOTHING, Effects
 from trizone.replication.messages import Append, AppendReply, Entry, Message
 from trizone.replication.replica import Replica
-from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.log.errors import LogContradicted, LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
-from trizone.storagenode.replicas.damage import NO_DAMAGE
+from trizone.storagenode.replicas.health import WHOLE, Damage, Event, Reached, Rebuilt, ReplicaHealth, step
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.space.applying import apply_entries
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -26,8 +27,8 @@ from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.locked import LockedMachine, committed_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.errors import StoreFull, StoreLocked
-from trizone.storagenode.storage.store import Store, StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull, StoreLocked
+from trizone.storagenode.storage.store import Store
 
 Refusal = common_pb2.Refusal
 LOAD_BYTES = 1 << 20
@@ -76,7 +77,7 @@ class HostedReplica:
         """Each is called once, when the applied state or the role next changes. They make a leader apply at once."""
         self._was_leader = False
         self._commit_told = 0
-        self.damage = NO_DAMAGE
+        self.health = WHOLE
         birth = self.partition.lineage.birth
         self.keys = ALL_KEYS if birth is None else birth.keys
         """From the state of a child. Any other partition gets its range from the catalog, with its table."""
@@ -104,7 +105,7 @@ class HostedReplica:
     def may_read(self) -> bool:
         """Whether the applied state is the newest: no other replica leads, and it has every answered write."""
         self.applying.flush()
-        is_whole = self.answers.left_up_to <= self.partition.applied.position
+        is_whole = self.answers.left_up_to <= self.partition.applied.position and self.health.serves
         return is_whole and not self.locked and self.replica.may_read(self._context.clock.boottime())
 
     def holds_lease(self) -> bool:
@@ -124,13 +125,30 @@ class HostedReplica:
     def state_restored(self, parent: PartitionMachine | None = None) -> None:
         """The rebuilt store is in place: resume applying the log. `parent`: the state that it was derived from."""
         self.state_replaced(parent)
-        self.perform(self.replica.snapshots.restored(self.partition.applied.position))
+        self.perform(self.replica.snapshots.restored(self.store.applied().position))
 
     def state_replaced(self, parent: PartitionMachine | None = None) -> None:
         """The store now holds another state, from a snapshot."""
         self.applying.clear()
-        self.damage = NO_DAMAGE
+        self.change_health(Rebuilt(self.replica.epoch_at(self.replica.commit) or 0, self.replica.commit))
         self._replace_machine(parent)
+
+    def change_health(self, event: Event) -> None:
+        """Take one step of the health's state machine."""
+        self.set_health(step(self.health, event))
+
+    def set_health(self, health: ReplicaHealth) -> None:
+        """Save and report this health. A replay ends if the store has already reached its end."""
+        applied = self.store.applied()
+        health = step(health, Reached(applied.epoch, applied.position))
+        if health != self.health and not self.dropped:
+            self.health = health
+            self._context.health_file.note(self.replica.replica, health)
+            self.touch()
+
+    def found_damage(self, error: BaseException) -> None:
+        """Start a repair after CorruptItem, or after an error that puts the whole store in doubt."""
+        self.events.damaged(self, Damage.ROW if isinstance(error, CorruptItem) else Damage.STORE, str(error))
 
     def lock_if_keyless(self) -> None:
         """Lock the replica if it lacks its keys. Writes that it has proposed are still answered when they commit."""
@@ -150,7 +168,12 @@ class HostedReplica:
 
     def _replace_machine(self, parent: PartitionMachine | None) -> None:
         self.touch()
-        self.partition = self._context.machine(self.store, parent)
+        try:
+            self.partition = self._context.machine(self.store, parent)
+        except DAMAGE as error:  # the old machine stays, and neither serves nor applies until the repair
+            self.applying.paused = True
+            self.events.damaged(self, Damage.STORE, str(error))
+            return
         self.locked = isinstance(self.partition, LockedMachine)
         if self.locked:
             self.events.locked(self)
@@ -189,6 +212,7 @@ class HostedReplica:
     def drop(self) -> None:
         """Drop the replica. It stops answering and sending."""
         self.dropped = True
+        self._context.health_file.note(self.replica.replica, WHOLE)
         now = self._context.clock.boottime()
         self.perform(self.replica.elections.step_down(now))
         self.perform(self.replica.elections.leader_gone(self.replica.epoch, now))
@@ -232,6 +256,8 @@ class HostedReplica:
             self._context.flusher.after_flush(partial(reply, answers[0]))
         else:
             reply(None)
+            if self.replica.is_contradicted:
+                self._context.tasks.fail(LogContradicted(self.partition_id))
 
     def perform(self, effects: Effects, framed: bytes | None = None) -> None:
         """Perform the core's effects in order. `framed`: the encoded `effects.append`, if available."""
@@ -320,12 +346,14 @@ class HostedReplica:
             apply_entries(self.partition, entries, space, leads=leads)
         except StoreLocked:  # one of them has named keys that are not in memory
             self.lock_if_keyless()
+            if not self.locked:
+                raise StoreBroken(self.health.reason) from None
             applied = self.store.applied().position
             apply_entries(self.partition, [entry for entry in entries if entry.position > applied], space, leads=leads)
 
     def _cannot_apply(self, error: BaseException) -> None:
-        if isinstance(error, StoreBroken):
-            self.events.damaged(self, f"its store cannot be written ({error})", hidden=True)
+        if isinstance(error, DAMAGE):
+            self.events.damaged(self, Damage.STORE, f"its store cannot be written ({error})")
         elif isinstance(error, StoreFull):
             self._context.tasks.essential(self.applying.resume_after(RETRY_SECONDS))
         else:
@@ -334,6 +362,8 @@ class HostedReplica:
     def _applied_to(self, position: int) -> None:
         self.steps += 1
         self.answers.leave_up_to(position)
+        if self.health is not WHOLE:
+            self.set_health(self.health)
         self.perform(self.replica.applied_to(position))
         if self.partition.split is not None or (self.locked and committed_seal(self.partition) is not None):
             self.events.sealed(self)
@@ -367,8 +397,8 @@ class HostedReplica:
 
     @property
     def serving(self) -> bool:
-        """Whether this replica leads, may write and knows its schema."""
-        return self.replica.may_write() and self.partition.schema is not None
+        """Whether this replica leads, may write, knows its schema and can rely on its store."""
+        return self.replica.may_write() and self.partition.schema is not None and self.health.serves
 
     @property
     def feeds_readers(self) -> bool:

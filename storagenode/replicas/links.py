@@ -133,6 +133,7 @@ class AppendLane:
 
     def _close_votes(self) -> None:
         if self._votes is not None:
+            self._votes.stamp = self._link.frame().stamp  # it must count the flush of the last vote
             self._frames.append(self._votes.SerializeToString())
             self._votes, self._vote_count = None, 0
 
@@ -279,6 +280,14 @@ class PeerLink:
     def send(self, hosted: HostedReplica, message: Message) -> None:
         """Send a vote or an order after this turn of the event loop."""
         self._urgent_lane().push_vote(hosted.partition_id, message)
+
+    def greet(self, *, asks: bool) -> None:
+        """Send a frame for the sake of its stamp. `asks`: the peer is to send one back."""
+        if (lane := self._urgent_lane()).is_open:
+            frame = self.frame()
+            if asks:
+                frame.roll_call = True
+            lane.push(frame)
 
     def is_queued(self, hosted: HostedReplica) -> bool:
         """Whether the replica already waits for its place in a batch."""

@@ -10,6 +10,7 @@ from random import Random
 
 from trizone.cluster.catalog import convert
 from trizone.cluster.catalog.topology import NodePlace
+from trizone.cluster.flush_counts import Witness
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport
 from trizone.cluster.runtime.clock import Clock
@@ -18,8 +19,9 @@ from trizone.cluster.wire import replication_pb2
 from trizone.replication.effects import FIRST_EPOCH, Fetch
 from trizone.replication.heartbeats import Beat, FollowerBeats, LeaderBeats
 from trizone.replication.lease import NEVER
-from trizone.replication.messages import AppendReply, Message, VoteReply
+from trizone.replication.messages import AppendReply, Message, VoteReply, is_binding_vote
 from trizone.replication.node.pacing import Lateness
+from trizone.replication.roll_call import RollCall
 from trizone.replication.timing import Timing
 from trizone.storagenode.identity import Identity
 from trizone.storagenode.replicas.appends import append_from_wire
@@ -29,6 +31,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.links import PeerLink
 
 INCARNATION_SHIFT = 32
+GREET_SECONDS = 0.5
 EARLY_VOTES_MAX, EARLY_VOTES_EACH = 1024, 8
 
 
@@ -56,7 +59,10 @@ class Outbox:
 class InboundBatch:
     """One AppendBatch and its acknowledgements, which leave in one message once all are durable."""
 
-    def __init__(self, outbox: Outbox, frame: replication_pb2.PeerFrame, sequence: int, appends: int) -> None:
+    def __init__(
+        self, outbox: Outbox, frame: replication_pb2.PeerFrame, sequence: int, appends: int, roll_call: RollCall
+    ) -> None:
+        self._roll_call = roll_call
         self._outbox = outbox
         self._frame = frame
         self._frame.appended.sequence = sequence
@@ -72,6 +78,7 @@ class InboundBatch:
             self._frame.appended.appended.append(convert.append_reply_to_wire(partition, reply))
         self._awaited -= 1
         if self._awaited == 0:
+            self._frame.stamp = self._roll_call.stamp(self._frame.to_node)  # it must count the flush that just ended
             self._outbox.push(self._frame)
 
 
@@ -92,7 +99,11 @@ class Peers:
         timing: Timing,
         random: Random,
         has_control_lanes: Callable[[], bool],
+        witness: Witness,
     ) -> None:
+        self._witness, self._roll_call = witness, witness.roll_call
+        self._told: dict[int, int] = {}  # the count of flushes in the last frame, by node
+        self._greet_at = NEVER
         self.has_control_lanes = has_control_lanes
         self.leads: dict[int, LeaderBeats] = {}
         self.follows: dict[int, FollowerBeats] = {}
@@ -182,9 +193,25 @@ class Peers:
 
     def beat(self) -> None:
         """Send every peer a heartbeat."""
-        stalled = self.lateness.stalled(self._clock.boottime())
+        now = self._clock.boottime()
+        stalled = self.lateness.stalled(now)
         for link in self._links.values():
             link.beat(stalled)
+        if now >= self._greet_at or self._roll_call.is_waiting:
+            self._greet_at = now + GREET_SECONDS
+            for link in self._links.values():
+                self._greet(link)
+
+    def _greet(self, link: PeerLink) -> None:
+        """Two followers exchange no other frames, yet each should witness the other's flushes."""
+        asks = not self._roll_call.admits((link.node,))
+        if asks or self._told.get(link.node) != self._roll_call.flushes:
+            link.greet(asks=asks)
+
+    def admits(self, hosted: HostedReplica) -> bool:
+        """Whether the replica may take messages: after a start, the nodes of its other voters must answer first."""
+        replica = hosted.replica
+        return self._roll_call.admits(hosted.node_of(voter) for voter in replica.voters if voter != replica.replica)
 
     def overdue(self) -> list[int]:
         """Partitions whose leader has been silent for their election timeout."""
@@ -196,6 +223,7 @@ class Peers:
 
     def frame(self, to_node: int) -> replication_pb2.PeerFrame:
         """An empty frame addressed to that node."""
+        self._told[to_node] = self._roll_call.flushes
         return replication_pb2.PeerFrame(
             cluster_id=self._identity.cluster_id,
             from_node=self._identity.node,
@@ -203,12 +231,13 @@ class Peers:
             from_incarnation=self._identity.incarnation,
             to_incarnation=self._addressed.get(to_node, 0),
             short_of_space=self.short_of_space,
+            stamp=self._roll_call.stamp(to_node),
         )
 
     def accepts(self, frame: replication_pb2.PeerFrame) -> bool:
         """Whether the frame is for this node's current incarnation and not from an old incarnation of its sender."""
         mine = self._identity
-        if frame.cluster_id != mine.cluster_id or frame.to_node != mine.node:
+        if not (self._is_addressed(frame) and self._roll_call.hear(frame.from_node, frame.stamp)):
             return False
         if frame.to_incarnation not in (0, mine.incarnation):
             return False
@@ -223,6 +252,9 @@ class Peers:
             self.short_nodes.discard(frame.from_node)
         return True
 
+    def _is_addressed(self, frame: replication_pb2.PeerFrame) -> bool:
+        return frame.cluster_id == self._identity.cluster_id and frame.to_node == self._identity.node
+
     def hosted(self, partition: int, replica: int) -> HostedReplica | None:
         """The replica on this node, if it is here under this id."""
         hosted = self._replicas.get(partition)
@@ -235,6 +267,8 @@ class Peers:
     def connected(self, link: PeerLink) -> None:
         """A new stream may lead to a new incarnation of the node."""
         self._addressed.pop(link.node, None)
+        self._told.pop(link.node, None)
+        self._greet(link)
 
     def lane_changed(self, link: PeerLink) -> None:
         """A lane reconnected. Treat all unacknowledged entries as lost."""
@@ -267,14 +301,18 @@ class Peers:
                 elif content == "votes":
                     self._take_votes(frame.votes, frame.from_node)
                     await asyncio.sleep(0)  # more frames may be buffered
+                elif frame.roll_call and self._is_addressed(frame):  # a refused node must learn why
+                    outbox.push(self.frame(frame.from_node))
         finally:
             outbox.close()
 
     def _take_appends(self, frame: replication_pb2.PeerFrame, outbox: Outbox) -> None:
-        batch = InboundBatch(outbox, self.frame(frame.from_node), frame.appends.sequence, len(frame.appends.appends))
+        batch = InboundBatch(
+            outbox, self.frame(frame.from_node), frame.appends.sequence, len(frame.appends.appends), self._roll_call
+        )
         for append in frame.appends.appends[:]:
             hosted = self.hosted(append.partition, append.to_replica)
-            if hosted is None:
+            if hosted is None or (self._roll_call.is_waiting and not self.admits(hosted)):
                 batch.reply(append.partition, None)
                 if append.epoch == FIRST_EPOCH:
                     self._early_leaders[append.partition] = append.from_replica
@@ -282,7 +320,7 @@ class Peers:
                         del self._early_leaders[next(iter(self._early_leaders))]
             else:
                 hosted.nodes[append.from_replica] = frame.from_node
-                if hosted.replica.lacks_state or hosted.locked or hosted.damage.refuses:
+                if hosted.replica.lacks_state or hosted.locked or not hosted.health.serves:
                     batch.stateless(append.partition)
                 hosted.step_append(append_from_wire(append), append.entries, partial(batch.reply, append.partition))
 
@@ -320,12 +358,17 @@ class Peers:
         hosted = self._replicas.get(partition)
         if hosted is not None:
             hosted.nodes[message.sender] = node
-            hosted.step(message)
+            self._step_vote(hosted, message)
         else:
             # A new partition's first candidate may be faster than the order to open the replica here.
             self._early_votes.setdefault(partition, deque(maxlen=EARLY_VOTES_EACH)).append(message)
             if len(self._early_votes) > EARLY_VOTES_MAX:  # the oldest may be for a partition that is gone
                 del self._early_votes[next(iter(self._early_votes))]
+
+    def _step_vote(self, hosted: HostedReplica, message: Message) -> None:
+        if self.admits(hosted):
+            self._witness.has_heard_votes |= is_binding_vote(message)
+            hosted.step(message)
 
     def opened(self, hosted: HostedReplica) -> None:
         """Deliver the messages that arrived before this replica was opened.
@@ -333,7 +376,7 @@ class Peers:
         If it missed the entries of its first leader, its vote asks for them, a beat sooner than the leader would ask.
         """
         for message in self._early_votes.pop(hosted.partition_id, ()):
-            hosted.step(message)
+            self._step_vote(hosted, message)
         replica, leader = hosted.replica, self._early_leaders.pop(hosted.partition_id, 0)
         if leader and (replica.epoch, replica.vote) == (FIRST_EPOCH, leader):
             hosted.events.send(hosted, VoteReply(replica.replica, leader, FIRST_EPOCH, granted=True))

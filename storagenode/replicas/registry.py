@@ -26,13 +26,14 @@ from trizone.replication.timing import Timing
 from trizone.storagenode.log.errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.membership_steps import may_drop
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
-from trizone.storagenode.storage.errors import StoreFull, is_out_of_space
+from trizone.storagenode.storage.errors import DAMAGE, StoreFull, is_of_system, is_out_of_space
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary, restore_state
 from trizone.storagenode.storage.stop_files import discard_unsynced
@@ -56,6 +57,7 @@ class _Origin:
     log: LogSummary
     is_new: bool
     log_only: bool = False
+    doubt_seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,25 +103,39 @@ class Replicas:
 
     # --- from disk ---
 
-    def recover(self, found: RecoveredReplica, topology: Topology) -> None:
-        """Recover one replica. Blocks."""
+    def recover(self, found: RecoveredReplica, topology: Topology, doubt_seconds: float) -> None:
+        """Recover one replica, whose votes are doubtful for that long. Blocks."""
         summary = log_summary(found)
         membership = founding_membership(found)
         place = topology.partition(found.partition)
         log_only = any(each.is_log_only(found.replica) for each in [membership, *dict(summary.memberships).values()])
         log_only = log_only or _is_log_only(place, found.replica)
-        origin = _Origin(membership, found.hard_state, summary, is_new=False, log_only=log_only)
+        origin = _Origin(
+            membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt_seconds=doubt_seconds
+        )
         if log_only:
             self._add(found.partition, found.replica, place, origin, MemoryStore())
             return
-        store = self._open_store(found.partition, found.replica)
         young = place is None or topology.partition(place.parent) is not None  # not listed yet, or its parent still is
+        store = self._open_store(found.partition, found.replica)
+        is_lost, saved = not store.applied().position, self._context.health_file.saved.get(found.replica, WHOLE)
         try:
             restore_state(self._snapshots, self._stores, found, summary.first_position, store, may_be_new_child=young)
-        except BaseException:
+            hosted = self._add(found.partition, found.replica, place, origin, store)
+        except BaseException as error:
             store.close()
-            raise
-        self._add(found.partition, found.replica, place, origin, store)
+            if not isinstance(error, DAMAGE) or is_of_system(error) or not store.applied().position:
+                raise
+            self._set_aside(found.partition, found.replica, error)
+            if not is_lost:
+                self.recover(found, topology, doubt_seconds)
+                return
+            saved = step(saved, Found(Damage.DIVERGED, f"its snapshot has damaged rows ({error})"))
+            hosted = self._add(
+                found.partition, found.replica, place, origin, self._open_store(found.partition, found.replica)
+            )
+        log = hosted.replica.log
+        hosted.set_health(after_restart(saved, (log.last_epoch, log.last_position) if is_lost else None))
 
     def finish_drops(self, orders: Iterable[tuple[int, int]]) -> None:
         """Remove the files of each (partition, replica) whose drop a crash interrupted. Blocks."""
@@ -135,9 +151,12 @@ class Replicas:
         try:
             return self._stores.open(partition, replica)
         except StoreBroken as error:
-            _log.warning("the store of partition %d is thrown away and made again from the log: %s", partition, error)
-            self._stores.discard(partition, replica)
+            self._set_aside(partition, replica, error)
             return self._stores.open(partition, replica)
+
+    def _set_aside(self, partition: int, replica: int, error: BaseException) -> None:
+        _log.error("the store of partition %d is damaged, and is rebuilt: %s", partition, error)
+        self._stores.retire(partition, replica)
 
     # --- from the catalog ---
 
@@ -347,6 +366,7 @@ class Replicas:
             restarted_at=NEVER if origin.is_new else now,
             contact=NodeContact(partition_id, nodes, self._peers.leads, self._peers.follows, self._peers.meet),
             log_only=origin.log_only,
+            doubt_seconds=origin.doubt_seconds,
         )
         for member in replica.membership.members:
             nodes.setdefault(member.replica, member.node)

@@ -6,6 +6,7 @@ import asyncio
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage.errors import StoreBroken, StoreFull
@@ -44,4 +45,4 @@ class YoungStores:
             self._space.write_failed(error)
             self.add(hosted)
         except StoreBroken as error:
-            hosted.events.damaged(hosted, f"its store cannot be written ({error})", hidden=True)
+            hosted.events.damaged(hosted, Damage.STORE, f"its store cannot be written ({error})")

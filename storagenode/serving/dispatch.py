@@ -12,7 +12,6 @@ from trizone.cluster.requests.kinds import BY_TYPE, kind_of
 from trizone.cluster.requests.older_writes import requests_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder, RouterConnection
 from trizone.storagenode.serving.backlog import Waiting
@@ -22,7 +21,7 @@ from trizone.storagenode.serving.reads import ReadHandler
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, mismatch, refuse_again, refuse_damaged
 from trizone.storagenode.serving.writes import WriteHandler
 from trizone.storagenode.space.disk_space import DiskSpace
-from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
 
 REQUEST_BYTES = 1 << 10
 """The memory that a waiting request takes besides its share of the message."""
@@ -134,14 +133,14 @@ class Dispatcher:
             responder.refuse(hosted.not_serving())  # this follower falls behind without bound
         elif refusal := mismatch(hosted, request):
             responder.refuse(refusal)
-        elif hosted.damage.refuses:
+        elif not hosted.health.serves:
             refuse_damaged(hosted, responder_of_next(1, responder, self._defer))
         else:
             try:
                 if not kind.reads:
                     return self._writes.write(hosted, responder, self._defer)
                 self._reads.read(hosted, kind.field, request, responder)
-            except (CorruptItem, StoreBroken) as error:
+            except DAMAGE as error:
                 found_damaged(hosted, error, responder_of_next(1, responder, self._defer))
         return False
 

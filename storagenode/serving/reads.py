@@ -7,7 +7,6 @@ from functools import partial
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
-from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.errors import validation
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.feeds.archive_feed import ArchiveFeeds
@@ -20,10 +19,11 @@ from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.refusals import DEADLINE, found_damaged, refuse_again
 from trizone.storagenode.serving.stream_waits import StreamWaits, finds_nothing
 from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearches
+from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
 from trizone.storagenode.state.writes.decisions import failure
-from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
 
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
 """The request kinds that replicators send."""
@@ -47,6 +47,7 @@ class ReadHandler:
         self._regions = regions
         self._propagation = propagation
         self._archive = archive
+        self._scans = VerifiedScans()
 
     def read(self, hosted: HostedReplica, kind: str, request: storage_pb2.Request, responder: Responder) -> None:
         """Answer or start a request whose kind `reads`. Raises CorruptItem, StoreBroken."""
@@ -109,6 +110,9 @@ class ReadHandler:
 
         def query_slice() -> bool:
             if _refuses_page(hosted, request, responder):
+                return True
+            if query.scan and (instead := self._scans.reply_instead(hosted, query)) is not None:
+                responder.query(instead, b"")
                 return True
             if not hosted.partition.query_slice(query, page):
                 return False
@@ -180,12 +184,12 @@ class ReadHandler:
         state = hosted.partition
 
         def step() -> bool:
-            if hosted.dropped or hosted.partition is not state:
+            if hosted.dropped or hosted.partition is not state or not hosted.health.serves:
                 responder.refuse(hosted.not_serving())
                 return True
             try:
                 return work()
-            except (CorruptItem, StoreBroken) as error:
+            except DAMAGE as error:
                 found_damaged(hosted, error, responder)
                 return True
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.errors import BEYOND_REPAIR, internal
+from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.addressing import range_refusal
 from trizone.storagenode.state.writes.decisions import failure
-from trizone.storagenode.storage.store import StoreBroken
 
 Refusal = common_pb2.Refusal
 DEADLINE = Refusal(reason=Refusal.DEADLINE)
@@ -40,13 +40,15 @@ def refuse_again(hosted: HostedReplica, request: storage_pb2.Request, responder:
 
 def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder) -> None:
     """Handle a damaged row or store. Damaged data is never returned."""
-    hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+    hosted.found_damage(error)
     refuse_damaged(hosted, responder)
 
 
 def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
     """Refuse so that a retry reaches an intact replica. Fail if repair is impossible and no other replica leads."""
-    if hosted.damage.beyond_repair and hosted.replica.leader in (0, hosted.replica.replica):
-        responder.write(failure(internal(BEYOND_REPAIR), 0))
+    if hosted.health.state is HealthState.STRANDED and hosted.replica.leader in (0, hosted.replica.replica):
+        failed = failure(internal(BEYOND_REPAIR), 0)
+        failed.damaged = True
+        responder.write(failed)
     else:  # a router takes NOT_READY to mean that this replica leads
         responder.refuse(hosted.refusal(Refusal.NOT_READY if hosted.replica.role == "leader" else Refusal.NOT_LEADER))

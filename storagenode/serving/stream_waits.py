@@ -9,12 +9,11 @@ from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.refusals import found_damaged
 from trizone.storagenode.state.changes import streams
-from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
 
 WAIT_SECONDS_MAX: Final = 10.0
 WAITS_MAX: Final = 10_000
@@ -73,7 +72,7 @@ class StreamWaits:
         else:
             try:
                 reply = streams.begin(hosted.store, request.read_stream, schema, hosted.partition.readers.streams)
-            except (CorruptItem, StoreBroken) as error:
+            except DAMAGE as error:
                 found_damaged(hosted, error, responder)
             else:
                 if not is_over and finds_nothing(request.read_stream, reply):

@@ -1,7 +1,7 @@
 """Copies stores into snapshots, and snapshots into stores.
 
 Taking a snapshot has these steps: sync the store; write a compact point-in-time copy in synced, rate-limited chunks;
-write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
+verify the store; write the manifest; record the snapshot in the log; and only then delete the previous snapshot.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.state.locked import has_deferred
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreLocked
+from trizone.storagenode.storage.errors import DAMAGE, StoreLocked
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 from trizone.storagenode.storage.stop_files import discard_unsynced
@@ -132,6 +132,7 @@ class SnapshotCopier:
         try:
             while size := await self._executor.run(partial(_copy_chunk, copy, writer)):
                 await self.pace.take(size)
+            await self._verify_source(hosted)
             manifest = Manifest(
                 partition, replica, applied.position, applied.epoch, membership.version, membership.encode(), 0, ()
             )
@@ -142,6 +143,18 @@ class SnapshotCopier:
             raise
         finally:
             writer.close()
+
+    async def _verify_source(self, hosted: HostedReplica) -> None:
+        """A copy of a damaged store must not replace the last snapshot. Raises StoreError."""
+        try:
+            if not (hosted.locked or hosted.dropped or hosted.health.is_damaged):
+                with contextlib.suppress(StoreLocked):
+                    await require_whole(hosted.store, self._executor, self.pace.take)
+        except RowsDamaged as error:
+            hosted.found_damage(error.__cause__ or error)
+            raise
+        if not hosted.health.may_take_snapshots:
+            raise RowsDamaged(hosted.health.reason)
 
     async def sync_one(self, replicas: Iterable[HostedReplica]) -> None:
         """Once an hour each store is synced, so that a file system that fails is noticed before it is needed."""
@@ -240,16 +253,18 @@ class SnapshotCopier:
             if due := [entry for entry in entries if entry.position <= applied]:
                 try:
                     shadow.apply(due)
-                except (StoreFull, StoreLocked):
+                except (StoreFull, StoreLocked, *DAMAGE):
                     return False
         return False
 
 
 def has_state(hosted: HostedReplica) -> bool:
-    """Whether the replica has a state that is not about to be replaced by a fetched snapshot."""
+    """Whether the replica has a state that is not about to be replaced by a fetched or repaired one."""
     replica = hosted.replica
     fetches = hosted.fetching or replica.wanted_snapshot is not None
-    return not (hosted.dropped or replica.log_only or replica.lacks_state or fetches)
+    return (
+        not (hosted.dropped or replica.log_only or replica.lacks_state or fetches) and hosted.health.may_take_snapshots
+    )
 
 
 def _copy_chunk(copy: StoreCopy, writer: SnapshotWriter) -> int:

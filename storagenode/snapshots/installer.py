@@ -9,10 +9,9 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from collections.abc import Iterable
 from functools import partial
 from typing import Final
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
@@ -22,6 +21,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.source import METHOD
 from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
@@ -67,7 +67,6 @@ class Installer:
         self._cluster_id = parts.settings.cluster_id
         self._node = parts.identity.node
         self._folder = parts.folder
-        self._replicas = parts.replicas
         self._plain = parts.plain
         self._guard = parts.guard
         self._copier = copier
@@ -78,6 +77,8 @@ class Installer:
         self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader
         self._refused: set[int] = set()  # partitions whose source has no intact snapshot
         self._pauses: WeakKeyDictionary[HostedReplica, float] = WeakKeyDictionary()  # after its next failure
+        self._reserved: dict[HostedReplica, int] = {}  # the bytes that each running download needs
+        self._without_space: WeakSet[HostedReplica] = WeakSet()
         self.installed = 0
         self.fetched_bytes = 0
 
@@ -93,7 +94,7 @@ class Installer:
         """Replace a damaged replica's state with that of a given replica, which need not lead.
 
         The damaged replica must already want a snapshot. Returns whether the source may have a usable one.
-        `hosted.damage` shows whether the repair is complete.
+        `hosted.health` shows whether the repair is complete.
         """
         partition = hosted.partition_id
         self._queued.add(partition)
@@ -108,6 +109,10 @@ class Installer:
         finally:
             del self._sources[partition]
         return partition not in self._refused
+
+    def lacks_space(self, hosted: HostedReplica) -> bool:
+        """Whether the replica's last fetch failed for lack of space."""
+        return hosted in self._without_space
 
     async def _install_and_retry(self, hosted: HostedReplica) -> None:
         """If the replica's log is complete and the partition is idle, no append starts another attempt."""
@@ -133,6 +138,7 @@ class Installer:
     async def _attempt(self, hosted: HostedReplica) -> bool:
         """Try once. Returns whether this partition must back off."""
         partition, space = hosted.partition_id, self._copier.space
+        self._without_space.discard(hosted)
         try:
             await self._bring_back(hosted)
         except (SnapshotCorrupt, RowsDamaged) as error:
@@ -142,6 +148,8 @@ class Installer:
             if isinstance(error, RowsDamaged):  # the repair goes on to its next source
                 self._refused.add(partition)
         except OSError as error:
+            if space.short or is_out_of_space(error):
+                self._without_space.add(hosted)
             if not space.short:
                 _log.error("the snapshot of partition %d could not be kept: %s", partition, error)
                 return True
@@ -158,6 +166,7 @@ class Installer:
                 self._pauses.pop(hosted, None)
         finally:
             hosted.fetching = False
+            self._reserved.pop(hosted, None)
 
     async def _pause(self, hosted: HostedReplica, seconds: float) -> None:
         """Wait that long, or until a repair wants its turn or a full disk has space again."""
@@ -205,8 +214,8 @@ class Installer:
     def _gives_up(self, hosted: HostedReplica, reply: _Reply | None, silent: int) -> bool:
         """Whether to end a fetch that gets no chunk. One from the leader ends only if it may hold up another."""
         if hosted.partition_id not in self._sources:
-            if reply is None or reply.state == _Reply.PACED:  # the download can resume
-                return False
+            if reply is None or reply.state == _Reply.PACED:  # the download can resume, unless a repair waits
+                return hosted.partition_id in self._queued and silent > SILENT_TRIES_MAX
             return hosted.partition_id in self._queued or (silent > SILENT_TRIES_MAX and self._slots.locked())
         if reply is not None and reply.state == _Reply.NONE:
             self._refused.add(hosted.partition_id)
@@ -230,7 +239,7 @@ class Installer:
             from_node=self._node,
             to_node=source[0],
             partition=hosted.partition_id,
-            position=hosted.replica.wanted_snapshot or 0,
+            position=self._least_position(hosted),
             manifest=b"" if incoming is None else incoming.encoded,
             chunk=chunk,
         )
@@ -262,29 +271,32 @@ class Installer:
         return _Incoming(manifest, encoded, writer)
 
     async def _make_room(self, hosted: HostedReplica, manifest: Manifest) -> bool:
-        """Delete a damaged replica's snapshots that are in the way. False if it was repaired meanwhile.
+        """Reserve space for a download, and delete useless snapshots in its way. False if it is not wanted any more.
 
-        Those that may be intact go for space only if that lets the download start. Raises OSError if space lacks.
+        A snapshot that may be intact stays until its replacement is verified. Raises OSError if space lacks.
         """
+        if manifest.position < self._least_position(hosted):
+            return False
+        self._reserved.pop(hosted, None)
+        own = self._folder.all(hosted.partition_id, hosted.replica.replica) if hosted.health.snapshot_is_useless else []
         space, needed = self._copier.space, 2 * manifest.size  # the snapshot, and the store that is made from it
-        own = self._spare([hosted])
-        doomed = [old for old in own if old.position >= manifest.position]
-        fits = space.request(needed)
-        if not fits:  # each of the other repairs deletes its own
-            helps = space.request(needed, freed=sum(old.manifest.size for old in self._spare(self._replicas)))
-            doomed = own if helps or hosted.damage.snapshot_useless else []
-            fits = space.request(needed, freed=sum(old.manifest.size for old in doomed))
+        total = needed + sum(self._reserved.values())
+        doomed = [old for old in own if old.position >= manifest.position] if space.request(total) else own
+        if fits := space.request(total, freed=sum(old.manifest.size for old in doomed)):
+            self._reserved[hosted] = needed
         for old in doomed:
-            await self._copier.give_up(old, still_damaged=lambda: bool(hosted.damage.reason))
-        if doomed and not hosted.damage.reason:
+            await self._copier.give_up(old, still_damaged=lambda: hosted.health.is_damaged)
+        if doomed and not hosted.health.is_damaged:
             return False
         if not fits:
             raise OSError(errno.ENOSPC, f"no space for twice its {manifest.size} bytes")
         return True
 
-    def _spare(self, replicas: Iterable[HostedReplica]) -> list[Snapshot]:
-        damaged = (hosted for hosted in replicas if hosted.damage.reason)
-        return [old for hosted in damaged for old in self._folder.all(hosted.partition_id, hosted.replica.replica)]
+    def _least_position(self, hosted: HostedReplica) -> int:
+        """What a download must cover. It must be newer than a snapshot that stays, or it would get the same files."""
+        own, health = self._folder.newest(hosted.partition_id, hosted.replica.replica), hosted.health
+        kept = -1 if own is None or not health.is_damaged or health.snapshot_is_useless else own.position
+        return max(hosted.replica.wanted_snapshot or 0, kept + 1)
 
     async def _take(self, hosted: HostedReplica, incoming: _Incoming, reply: _Reply) -> None:
         """Store the chunk if it is the expected one and intact. Otherwise it is requested again."""

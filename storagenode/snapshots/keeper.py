@@ -121,7 +121,7 @@ class SnapshotKeeper:
 
     def _lacks_snapshot(self, hosted: HostedReplica) -> bool:
         """Whether a power loss would cost the replica its intact state."""
-        if hosted.replica.first_position == 1 or hosted.damage.reason:
+        if hosted.replica.first_position == 1 or hosted.health.is_damaged:
             return False
         return self._folder.newest(hosted.partition_id, hosted.replica.replica) is None
 
@@ -149,4 +149,4 @@ class SnapshotKeeper:
 def _may_compact(hosted: HostedReplica) -> bool:
     """A split and a repair write new files anyway."""
     splits = hosted.partition.observers or hosted.partition.split is not None
-    return has_state(hosted) and not splits and not hosted.damage.reason and not hosted.locked
+    return has_state(hosted) and not splits and not hosted.health.is_damaged and not hosted.locked

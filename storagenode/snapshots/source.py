@@ -17,6 +17,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
+from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt, SnapshotReader
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 
@@ -72,7 +73,7 @@ class SnapshotSource:
         self._close_idle()
         hosted = self._replicas.get(request.partition)
         meant = request.cluster_id == self._cluster_id and request.to_node == self._node
-        if hosted is None or not meant or hosted.damage.reason or _waits_for_state(hosted):
+        if hosted is None or not meant or hosted.health.is_damaged or _waits_for_state(hosted):
             return _Reply(state=_Reply.NONE).SerializeToString()
         reply = await self._answer(hosted, request)
         if reply.data:
@@ -88,6 +89,8 @@ class SnapshotSource:
         if sending is None or sending.manifest != request.manifest:
             sending = await self._begin(hosted, request.position)
             if sending is None:
+                if hosted.serving and hosted.held is None and request.position == hosted.next_position:
+                    hosted.propose(encode_read({}))  # an idle partition would never reach that position
                 self._keeper.want(hosted)
                 return _Reply(state=_Reply.PREPARING)
         sending.asked_at = self._time.now()

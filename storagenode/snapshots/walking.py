@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.storagenode.storage.errors import DAMAGE, ReadInterrupted, is_of_system
+from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Store, StoreError
 
@@ -36,16 +38,21 @@ async def steps(store: Store, executor: BlockingExecutor) -> AsyncIterator[RowWa
 
 
 async def require_whole(store: Store, executor: BlockingExecutor, pause: Callable[[int], Awaitable[None]]) -> None:
-    """Verify all rows of a store that is not in use yet. Raises RowsDamaged, StoreBroken.
+    """Verify all rows of a store. Raises RowsDamaged, or another StoreError if that proves nothing.
 
     `pause` receives the cost of each slice in bytes.
     """
     done = 0
-    async for walk in steps(store, executor):
-        if walk.damaged:
-            raise RowsDamaged(f"rows of a copy are damaged: {walk.damaged[0]}")
-        if walk.whole and walk.sum != store.row_sum():
-            raise RowsDamaged("rows of a copy are missing, or are not those that were written")
-        work = walk.rows * COPIED_ROW_BYTES
-        await pause(work - done)
-        done = work
+    try:
+        async for walk in steps(store, executor):
+            if walk.whole:
+                require_intact(walk, store)
+            work = walk.rows * COPIED_ROW_BYTES
+            await pause(work - done)
+            done = work
+        if not walk.whole:
+            raise ReadInterrupted("the store was replaced or has grown while it was verified")
+    except DAMAGE as error:
+        if is_of_system(error):
+            raise
+        raise RowsDamaged(str(error)) from error

@@ -39,7 +39,7 @@ def awaits_first_state(child: HostedReplica, seal: SealCommand) -> bool:
     """Whether the child has no state, and the state at the seal would continue its log."""
     replica = child.replica
     at_seal = replica.wanted_snapshot == seal.position == replica.first_position - 1
-    return at_seal and replica.lacks_state and not child.damage.reason
+    return at_seal and replica.lacks_state and not child.health.is_damaged
 
 
 class Children:

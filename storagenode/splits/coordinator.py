@@ -12,7 +12,6 @@ from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.key_range import Split
 from trizone.cluster.wire.node_pb2 import SplitReport
 from trizone.cluster.wire.replication_pb2 import SplitReply
-from trizone.dynamo.codec import CorruptItem
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.quorum import is_majority
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -23,7 +22,7 @@ from trizone.storagenode.splits.live_copy import is_intact
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state.lineage import Founder, SealCommand, encode_seal
-from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE
 
 POLL_SECONDS: Final = 0.05
 WAIT_SECONDS: Final = 0.5
@@ -108,8 +107,8 @@ class SplitCoordinator:
                 if search.step():
                     return search.cut
                 await asyncio.sleep(SEARCH_PAUSE_SECONDS)
-        except (CorruptItem, StoreBroken) as error:
-            hosted.events.damaged(hosted, str(error), hidden=isinstance(error, StoreBroken))
+        except DAMAGE as error:
+            hosted.found_damage(error)
         return None
 
     async def _prepare(self, hosted: HostedReplica, order: Split, split: Split) -> None:

@@ -45,7 +45,7 @@ class SourceReplaced(StoreError):  # noqa: N818
 def is_intact(hosted: HostedReplica) -> bool:
     """Whether the replica has a state that may be copied."""
     replica = hosted.replica
-    return not (hosted.dropped or hosted.locked or replica.log_only or replica.lacks_state or hosted.damage.reason)
+    return not (hosted.dropped or hosted.locked or replica.log_only or replica.lacks_state or hosted.health.is_damaged)
 
 
 class LiveCopy:

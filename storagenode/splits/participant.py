@@ -15,6 +15,7 @@ from typing import Final
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire.replication_pb2 import SplitReply
+from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
@@ -132,8 +133,8 @@ class Participant:
         except SourceReplaced:
             return
         except SourceDamaged as error:
-            self.hosted.events.damaged(self.hosted, str(error), hidden=True)
-        except (OSError, StoreError) as error:
+            self.hosted.found_damage(error)
+        except (OSError, StoreError, CorruptItem) as error:
             if not self._space.short:
                 _log.warning("partition %d cannot be copied for its split: %s", self.hosted.partition_id, error)
             self._failure = str(error)

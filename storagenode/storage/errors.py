@@ -1,6 +1,7 @@
 """The errors of stores."""
 
 from trizone.cluster.runtime.disk import FULL_ERRORS
+from trizone.dynamo.codec import CorruptItem
 
 
 class StoreError(Exception):
@@ -21,6 +22,10 @@ class StoreLocked(StoreError):  # noqa: N818
 
 class ReadInterrupted(StoreError):  # noqa: N818
     """The store ended a copy or a scan that stayed open across writes. Nothing is damaged: start it again."""
+
+
+DAMAGE = (CorruptItem, StoreBroken)
+"""The errors of a read that call for a repair."""
 
 
 def is_out_of_space(error: BaseException) -> bool:

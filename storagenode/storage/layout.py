@@ -72,6 +72,12 @@ ENCRYPTION_KEY: Final = META + b"\x00encryption"
 """Takes the place of `SUM_KEY` in an encrypted store (storagenode.storage.encrypted_rows)."""
 RELEASED_KEY: Final = META + b"\x00released"
 """CRC-32 u32, position u64 at which this replica of a sealed partition deleted its children's rows."""
+TALLIED_KEY: Final = META + b"\x00-tallied"
+"""CRC-32 u32, and the state that the tallies describe: position u64, CRC-32 of the sum's row with its lowest bit set
+u32. It is the first of all rows, because a page with a damaged count loses its last ones."""
+TALLY: Final = META + b"\x00t"
+"""+ the first key of a group of rows → its tally u64 (storagenode.storage.integrity.tallies)."""
+OWN_KEYS: Final = frozenset((FORMAT_KEY, APPLIED_KEY, SUM_KEY, ENCRYPTION_KEY, RELEASED_KEY, TALLIED_KEY))
 _NAMED: Final = META + b"\x01"
 
 KEY_BYTES_MAX: Final = 1978
@@ -263,9 +269,12 @@ def decode_operation_ids(key: bytes, value: bytes) -> OperationIdRow:
 
 
 def last_position_of(key: bytes, value: bytes) -> int:
-    """The last position that an operation id row covers, without decoding it."""
-    (first,) = _POSITION.unpack_from(key, len(OPERATION_IDS))
-    (distance,) = _DISTANCE.unpack_from(value, len(value) - _DISTANCE.size)
+    """The last position that an operation id row covers, without decoding it. Raises StoreBroken."""
+    try:
+        (first,) = _POSITION.unpack_from(key, len(OPERATION_IDS))
+        (distance,) = _DISTANCE.unpack_from(value, len(value) - _DISTANCE.size)
+    except struct.error as error:
+        raise StoreBroken("an operation id row is cut short") from error
     return int(first + distance)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import errno
 import threading
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -19,6 +19,7 @@ import lmdb
 from trizone.cluster.runtime.allocator import separate_mappings
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreFull
+from trizone.storagenode.storage.integrity.verified_reads import Transaction, Verify, require_absent
 from trizone.storagenode.storage.lmdb_copy import DATA_FILE, LmdbCopy
 from trizone.storagenode.storage.map_size import GROWTH, has_address_space, wanted_map_bytes
 from trizone.storagenode.storage.single_pages import RoomAhead
@@ -51,35 +52,38 @@ class Environment:
             )
             self._page_bytes: int = self._lmdb.stat()["psize"]
             self.map_bytes: int = self._lmdb.info()["map_size"]
+            self._committed: int = self._lmdb.info()["last_txnid"]
         self._room = RoomAhead(path if is_file else f"{path}/{DATA_FILE}")
         self._reading: lmdb.Transaction[bytes] | None = None
         self._copies: list[LmdbCopy] = []
         self._scans: set[object] = set()
         self._syncing = threading.Lock()
 
-    def get(self, key: bytes) -> bytes | None:
-        """The value of one row. Gets share a read transaction until the next write."""
+    def get(self, key: bytes, verify: Verify) -> bytes | None:
+        """The value of one row, or its proved absence. Gets share a read transaction until the next write."""
         try:
             if self._reading is None:
-                self._reading = self._lmdb.begin()
-            return self._reading.get(key)
+                self._reading = self._begin()
+            if (value := self._reading.get(key)) is None:
+                require_absent(self._reading, key, verify)
+            return value
         except lmdb.Error as error:
             self._end_reading()
-            raise translated(error) from error
+            raise _of_read(error) from error
 
-    def scan(self, rows: Callable[[lmdb.Cursor], Iterator[T]]) -> Generator[T, None, None]:
+    def scan(self, rows: Callable[[Transaction], Iterable[T]]) -> Generator[T, None, None]:
         """Run `rows` in a read transaction that ends with the iterator. Raises ReadInterrupted after a resize."""
         map_bytes = self.map_bytes
         self._scans.add(rows)
         try:
-            reading = self._lmdb.begin()
+            reading = self._begin()
             try:
-                yield from rows(reading.cursor())
+                yield from rows(reading)
             finally:
                 reading.abort()
         except lmdb.Error as error:
             if self.map_bytes == map_bytes:
-                raise translated(error) from error
+                raise _of_read(error) from error
         finally:
             self._scans.discard(rows)
         if self.map_bytes != map_bytes:
@@ -104,7 +108,7 @@ class Environment:
         """A compact copy under a read transaction that ends with it. Until then no page is reused."""
         with _lmdb_errors():
             self._grow_if_idle(self._file_bytes())
-            reading = self._lmdb.begin()
+            reading = self._begin()
         copy = LmdbCopy(applied, partial(self._lmdb.copyfd, compact=True, txn=reading), reading.abort, translated)
         self._copies = [*(each for each in self._copies if not each.closed), copy]
         return copy
@@ -139,12 +143,24 @@ class Environment:
 
     def _transact(self, change: Callable[[lmdb.Transaction[bytes]], T]) -> T:
         self._end_reading()
+        self._require_newest()
         with self._lmdb.begin(write=True) as writing:
             try:
-                return change(writing)
+                result = change(writing)
             except BaseException as error:
                 self._end_copies(f"a write was aborted ({error})")
                 raise
+        self._committed = self._lmdb.info()["last_txnid"]
+        return result
+
+    def _begin(self) -> lmdb.Transaction[bytes]:
+        self._require_newest()
+        return self._lmdb.begin()
+
+    def _require_newest(self) -> None:
+        """An older meta page leads to a tree that is intact, but stale."""
+        if self._lmdb.info()["last_txnid"] < self._committed:
+            raise StoreBroken("the store's file has lost its last transactions")
 
     def _file_bytes(self) -> int:
         return (self._lmdb.info()["last_pgno"] + 1) * self._page_bytes
@@ -202,6 +218,11 @@ def _lmdb_errors() -> Iterator[None]:
         yield
     except lmdb.Error as error:
         raise translated(error) from error
+
+
+def _of_read(error: Exception) -> Exception:
+    """A read meets a key of a bad size only in a damaged page."""
+    return StoreBroken(str(error)) if isinstance(error, lmdb.BadValsizeError) else translated(error)
 
 
 def translated(error: Exception) -> Exception:

@@ -7,27 +7,46 @@ position; after a crash of the machine it is thrown away (`storage/stop_files.py
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from functools import partial as bound
 from itertools import chain
-from typing import TypeAlias, cast
+from typing import TypeVar
 
 import lmdb
 
 from trizone.cluster.runtime.disk import Disk
+from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.encrypted_rows import UNREADABLE, ItemPage, ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
+from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.integrity.verified_reads import (
+    Row,
+    Transaction,
+    Verify,
+    reachable_rows,
+    rows_between,
+    rows_from,
+)
 from trizone.storagenode.storage.lmdb_copy import LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
-from trizone.storagenode.storage.row_sums import ALL, Moved, RowSum, RowWalk, is_summed, item_moved, load_sum, row_hash
+from trizone.storagenode.storage.row_sums import (
+    ALL,
+    Moved,
+    RowSum,
+    RowWalk,
+    is_summed,
+    item_moved,
+    load_sum,
+    row_hash,
+    verify_row,
+)
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, WriteBatch
 
-_Rows: TypeAlias = Iterable[tuple[bytes, bytes]]
-"""A cursor's rows without `buffers`, which lmdb's type hints do not express."""
+T = TypeVar("T")
 
 
 class LmdbStore:
@@ -63,10 +82,13 @@ class LmdbStore:
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
+            self.encrypted = self._own_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
-            self._applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
+            self._applied = self._load_applied()
             self._sum = load_sum(self, self._applied.position)
-            self.encrypted = self.row(layout.ENCRYPTION_KEY) is not None
+        except CorruptItem as error:
+            self._environment.close()
+            raise StoreBroken(str(error)) from error
         except BaseException:
             self._environment.close()
             raise
@@ -75,11 +97,11 @@ class LmdbStore:
         """An item's stored bytes by its row key."""
         if self.encrypted:
             return self.row(layout.ITEM + key)
-        return self._environment.get(layout.ITEM + key)
+        return self._environment.get(layout.ITEM + key, verify_row)
 
     def collection_size(self, hash_: bytes) -> int:
         """The size of an item collection."""
-        return layout.decode_collection(self._environment.get(layout.collection_key(hash_)))
+        return layout.decode_collection(self.row(layout.collection_key(hash_)))
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
@@ -87,35 +109,63 @@ class LmdbStore:
         """Rows with start <= key < end, within one read transaction that ends with the iterator."""
         low, high = layout.row_range(start, end, index)
         skipped = len(layout.row_prefix(index))
-        walk = _downwards if reverse else _upwards
-        if self.encrypted:
-            opened, prefix = self.keys.require().open_rows, low[:skipped]
-            return self._environment.scan(lambda cursor: opened(walk(cursor, low, high, skipped), prefix, UNREADABLE))
-        return self._environment.scan(lambda cursor: walk(cursor, low, high, skipped))
+        read = bound(rows_between, low=low, high=high, verify=self._verify, skipped=skipped, reverse=reverse)
+        if not self.encrypted:
+            return self._environment.scan(read)
+        opened = self.keys.require().open_rows
+
+        def decrypt(reading: Transaction) -> Iterator[Row]:
+            with closing(read(reading)) as rows:
+                yield from opened(rows, low[:skipped], UNREADABLE)
+
+        return self._environment.scan(decrypt)
 
     def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
         """The next items of an encrypted store."""
 
-        def read(cursor: lmdb.Cursor) -> Iterator[ItemPage]:
-            rows = _below(cursor, high) if reverse else _from(cursor, low)
-            yield self.keys.read_page(rows, low, high, rows_max, size_max)
+        def read(reading: Transaction) -> ItemPage:
+            with closing(rows_between(reading, low, high, self._verify, reverse=reverse)) as rows:
+                return self.keys.read_page(rows, low, high, rows_max, size_max)
 
-        (page,) = self._environment.scan(read)
-        return page
+        return self._read(read)
 
     def row(self, key: bytes) -> bytes | None:
         """The value of a row, by its full store key."""
-        value = self._environment.get(key)
+        if tallies.is_tallied(key):
+            self._read(bound(tallies.require_group, key=key))
+        value = self._environment.get(key, self._verifier_for(key))
         return self.keys.decrypt(key, value) if self.encrypted else value
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes], None, None]:
         """Rows of any kind with low <= whole key < high."""
-        rows = self._environment.scan(lambda cursor: _upwards(cursor, low, high, 0))
-        return self.keys.decrypt_all(rows) if self.encrypted else rows
+        return self._complete(bound(rows_between, low=low, high=high, verify=self._verifier_for(low)), low, high)
 
     def meta(self, name: bytes) -> bytes | None:
         """The value of a named metadata row."""
-        return self._environment.get(layout.meta_key(name))
+        return self.row(layout.meta_key(name))
+
+    def _complete(
+        self, read: Callable[[Transaction], Generator[Row, None, None]], low: bytes, high: bytes
+    ) -> Generator[Row, None, None]:
+        rows = self._environment.scan(lambda reading: tallies.complete_rows(reading, read(reading), low, high))
+        return self.keys.decrypt_all(rows) if self.encrypted else rows
+
+    def _read(self, read: Callable[[Transaction], T]) -> T:
+        (result,) = self._environment.scan(lambda reading: (read(reading),))
+        return result
+
+    def _own_row(self, key: bytes) -> bytes | None:
+        return self._environment.get(key, _verify_name)
+
+    def _verifier_for(self, key: bytes) -> Verify:
+        """How to check the neighbours of a key. Beside tallied rows, a damaged item hides nothing."""
+        return _verify_name if key[0] in tallies.GROUPS else self._verify
+
+    def _verify(self, key: bytes, stored: bytes) -> None:
+        if not (self.encrypted and key[0] in ENCRYPTED_KINDS):
+            verify_row(key, stored)
+        elif self.keys.cipher is not None:
+            verify_row(key, self.keys.decrypt(key, stored) or b"")
 
     def applied(self) -> Applied:
         """The applied position and counts."""
@@ -137,19 +187,17 @@ class LmdbStore:
         moved: Moved = []
         is_encrypted = self.encrypted or batch.encrypts
         rows = _EncryptedWrites(writing, self.keys) if is_encrypted else writing
-        put, delete, replace, pop = rows.put, writing.delete, rows.replace, rows.pop
+        put, replace, pop, counted = writing.put, rows.replace, rows.pop, tallies.TallyChanges()
         for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
             key = layout.ITEM + item
             before = pop(key) if value is None else replace(key, value)
             moved.append((key, item_moved(key, before, value)))
         for key, value in layout.other_rows(batch):
+            before = pop(key) if value is None else replace(key, value)
             if is_summed(key):
-                before = pop(key) if value is None else replace(key, value)
                 moved.append((key, row_hash(key, value) - row_hash(key, before)))
-            elif value is None:
-                delete(key)
-            else:
-                put(key, value)
+            if tallies.is_tallied(key):
+                counted.move(key, before, value)
         if is_encrypted:
             after, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:
@@ -158,9 +206,10 @@ class LmdbStore:
             after = self._sum.after(moved)
             put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, after))
         if batch.forget_operation_ids_before:
-            _forget(writing, batch.forget_operation_ids_before)
+            _forget(writing, batch.forget_operation_ids_before, counted)
         if batch.forget_changes_to:
-            _forget_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch))
+            _forget_changes(writing, batch.forget_changes_to, layout.changes_to_forget(batch), counted)
+        counted.write(writing, batch.applied.position)
         return after, moved
 
     def row_sum(self) -> int:
@@ -174,7 +223,7 @@ class LmdbStore:
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """The next slice of a walk."""
         walk.begin()
-        rows = self.rows(walk.low, ALL[1])
+        rows = self._complete(bound(reachable_rows, low=walk.low), walk.low, ALL[1])
         first = next(rows, None)  # the view is as of now
         return bound(self._walk_slice, walk, rows, first, rows_max)
 
@@ -246,6 +295,20 @@ class LmdbStore:
         with self._walking:
             self._sum.void()
 
+    def _has_rows_besides(self, key: bytes) -> bool:
+        return self._read(lambda reading: any(found != key for found, _ in rows_from(reading, ALL[0])))
+
+    def _load_applied(self) -> Applied:
+        """Read the applied state, and tally a store that an older release has written."""
+        row = self._own_row(layout.APPLIED_KEY)
+        applied = layout.decode_applied(row)
+        if row is None:
+            if self._has_rows_besides(layout.FORMAT_KEY):
+                raise StoreBroken("the store has rows, but no applied position")
+        elif not self._read(bound(tallies.are_current, position=applied.position)):
+            self._environment.write(bound(tallies.tally_again, position=applied.position), self._end_walk)
+        return applied
+
     def _claim(self, partition: int, replica: int, *, copied: bool) -> None:
         """Check the store's owner and migrate its format. Raises StoreUnknown if it is from a newer version."""
         path, row = self._environment.path, self.row(layout.FORMAT_KEY)
@@ -254,6 +317,8 @@ class LmdbStore:
             raise StoreBroken(f"{path} is no copy of partition {partition}")
         if not copied and found is not None and (found.partition, found.replica) != (partition, replica):
             raise StoreBroken(f"{path} is of another replica")
+        if found is None and self._has_rows_besides(b""):
+            raise StoreBroken(f"{path} has rows, but no format")
         outdated = [] if found is None else found.outdated(path)
         ours = layout.format_row(partition, replica)
         if row == ours:
@@ -262,12 +327,13 @@ class LmdbStore:
         def convert(writing: lmdb.Transaction[bytes]) -> None:
             for kind in outdated:
                 assert found is not None
-                rows = list(_upwards(writing.cursor(), kind, layout.prefix_end(kind), 0))
+                rows = list(rows_between(writing, kind, layout.prefix_end(kind), _verify_name))
                 for key, value in found.converted(kind, rows):
                     if value is None:
                         writing.delete(key)
                     else:
                         writing.put(key, value)
+                writing.delete(layout.TALLIED_KEY)
             writing.put(layout.FORMAT_KEY, ours)
 
         self._environment.write(convert, self._end_walk)
@@ -279,9 +345,6 @@ class _EncryptedWrites:
     def __init__(self, writing: lmdb.Transaction[bytes], keys: ReplicaKeys) -> None:
         self._writing, self._encrypt, self._decrypt = writing, keys.encrypt, keys.decrypt
 
-    def put(self, key: bytes, value: bytes) -> object:
-        return self._writing.put(key, self._encrypt(key, value))
-
     def replace(self, key: bytes, value: bytes) -> bytes | None:
         before = self._writing.replace(key, self._encrypt(key, value))
         return before and self._decrypt(key, before)
@@ -290,30 +353,13 @@ class _EncryptedWrites:
         return self._decrypt(key, self._writing.pop(key))
 
 
-def _from(cursor: lmdb.Cursor, low: bytes) -> _Rows:
-    return cast(_Rows, cursor if cursor.set_range(low) else ())
+def _verify_name(key: bytes, value: bytes) -> None:
+    """Check a row only if it sorts before the items."""
+    if key < layout.ITEM:
+        verify_row(key, value)
 
 
-def _below(cursor: lmdb.Cursor, high: bytes) -> _Rows:
-    found = cursor.prev() if cursor.set_range(high) else cursor.last()
-    return cast(_Rows, cursor.iterprev() if found else ())
-
-
-def _upwards(cursor: lmdb.Cursor, low: bytes, high: bytes, skipped: int) -> Iterator[tuple[bytes, bytes]]:
-    for key, value in _from(cursor, low):
-        if key >= high:
-            return
-        yield key[skipped:], value
-
-
-def _downwards(cursor: lmdb.Cursor, low: bytes, high: bytes, skipped: int) -> Iterator[tuple[bytes, bytes]]:
-    for key, value in _below(cursor, high):
-        if key < low:
-            return
-        yield key[skipped:], value
-
-
-def _forget(writing: lmdb.Transaction[bytes], position: int) -> None:
+def _forget(writing: lmdb.Transaction[bytes], position: int, counted: tallies.TallyChanges) -> None:
     """Delete the oldest operation id rows that end before `position`, a few of them."""
     with writing.cursor() as cursor:
         found = cursor.set_range(layout.OPERATION_IDS)
@@ -323,17 +369,21 @@ def _forget(writing: lmdb.Transaction[bytes], position: int) -> None:
                 return
             if layout.last_position_of(key, value) >= position:
                 return
+            counted.move(key, value, None)
             cursor.delete()
             found = bool(cursor.key())
 
 
-def _forget_changes(writing: lmdb.Transaction[bytes], position: int, rows_max: int) -> None:
+def _forget_changes(
+    writing: lmdb.Transaction[bytes], position: int, rows_max: int, counted: tallies.TallyChanges
+) -> None:
     """Delete the oldest change rows up to `position`, `rows_max` at the most."""
     end = layout.change_key(position + 1)
     with writing.cursor() as cursor:
         found = cursor.set_range(layout.CHANGE)
         for _ in range(rows_max):
-            if not found or cursor.key() >= end:
+            if not found or not layout.CHANGE <= (key := cursor.key()) < end:
                 return
+            counted.move(key, b"", None)
             cursor.delete()
             found = bool(cursor.key())

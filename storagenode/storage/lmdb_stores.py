@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
+from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
@@ -75,6 +76,10 @@ class LmdbStores:
         """Start a store outside the replica's folder."""
         self._disk.make_directory(self._staging)
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
+
+    def structural_damage(self, partition: int, replica: int) -> str:
+        """The first fault in a closed store's pages, or empty."""
+        return structural_damage(self._path(partition, replica))
 
     def clear_staged(self) -> None:
         """Delete the staged and partly restored stores that an earlier process left."""

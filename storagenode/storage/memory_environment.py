@@ -7,7 +7,7 @@ everything that is in here.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, TypeVar
 
@@ -15,12 +15,13 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.errors import StoreBroken, StoreError, StoreFull, is_out_of_space
+from trizone.storagenode.storage.integrity.verified_reads import Verify
 from trizone.storagenode.storage.lmdb_copy import DATA_FILE
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.store import Space
 
 BYTES_MAX: Final = 64 << 10
-"""Each write copies the map of rows and each scan sorts it, which is cheap only for a few hundred rows."""
+"""Each write copies the map of rows and the next scan sorts it, which is cheap only for a few hundred rows."""
 
 T = TypeVar("T")
 
@@ -30,11 +31,18 @@ class _Cursor:
 
     def __init__(self, rows: _Rows) -> None:
         self._rows = rows
-        self._keys = sorted(rows.values)
+        self._keys = rows.sorted_keys()
         self._at = 0
 
     def set_range(self, key: bytes) -> bool:
         self._at = bisect_left(self._keys, key)
+        return self._at < len(self._keys)
+
+    def set_key(self, key: bytes) -> bool:
+        return self.set_range(key) and self.key() == key
+
+    def next(self) -> bool:
+        self._at += 1
         return self._at < len(self._keys)
 
     def prev(self) -> bool:
@@ -54,11 +62,16 @@ class _Cursor:
     def delete(self) -> None:
         self._rows.pop(self._keys.pop(self._at))
 
-    def iterprev(self) -> Iterator[tuple[bytes, bytes]]:
-        return ((key, self._rows.values[key]) for key in self._keys[self._at :: -1])
+    def iterprev(self, *, values: bool = True) -> Iterator[Any]:
+        return self._iterate(self._keys[self._at :: -1], values)
 
-    def __iter__(self) -> Iterator[tuple[bytes, bytes]]:
-        return ((key, self._rows.values[key]) for key in self._keys[self._at :])
+    def iternext(self, *, values: bool = True) -> Iterator[Any]:
+        return self._iterate(self._keys[self._at :], values)
+
+    __iter__ = iternext
+
+    def _iterate(self, keys: list[bytes], values: bool) -> Iterator[Any]:
+        return zip(keys, map(self._rows.get, keys), strict=True) if values else iter(keys)
 
     def __enter__(self) -> _Cursor:
         return self
@@ -73,12 +86,19 @@ class _Rows:
     def __init__(self, values: dict[bytes, bytes], size: int) -> None:
         self.values = values
         self.size = size
+        self.get = values.get
+        self._sorted: list[bytes] | None = None
+
+    def sorted_keys(self) -> list[bytes]:
+        if self._sorted is None:
+            self._sorted = sorted(self.values)
+        return self._sorted
 
     def replace(self, key: bytes, value: bytes) -> bytes | None:
         if not 0 < len(key) <= layout.KEY_BYTES_MAX:
             raise ValueError(f"a key is longer than {layout.KEY_BYTES_MAX} bytes or empty")
         before = self.values.get(key)
-        self.values[key] = bytes(value)
+        self.values[key], self._sorted = bytes(value), None
         self.size += len(value) + (len(key) if before is None else -len(before))
         return before
 
@@ -86,6 +106,7 @@ class _Rows:
         before = self.values.pop(key, None)
         if before is not None:
             self.size -= len(key) + len(before)
+            self._sorted = None
         return before
 
     put, delete = replace, pop
@@ -108,13 +129,13 @@ class MemoryEnvironment:
         """Whether further writes belong into LMDB."""
         return self._rows.size > BYTES_MAX
 
-    def get(self, key: bytes) -> bytes | None:
+    def get(self, key: bytes, _verify: Verify) -> bytes | None:
         """The value of one row."""
         return self._rows.values.get(key)
 
-    def scan(self, rows: Callable[[Any], Iterator[T]]) -> Generator[T, None, None]:
+    def scan(self, rows: Callable[[Any], Iterable[T]]) -> Generator[T, None, None]:
         """Run `rows` on the version that is current at the first row."""
-        yield from rows(self._rows.cursor())
+        yield from rows(self._rows)
 
     def write(self, change: Callable[[Any], T], _end_scans: Callable[[], None]) -> T:
         """Run `change` on a new version, which becomes current unless it raises."""

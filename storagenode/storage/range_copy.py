@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.errors import StoreBroken, StoreError
+from trizone.storagenode.storage.errors import DAMAGE, StoreError
 from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
 from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
 
@@ -64,7 +64,7 @@ class RangeCopy:
         """Copy the next rows and return their bytes. Raises SourceDamaged, or a target's StoreError."""
         try:
             rows, size, cursor = self._read()
-        except (codec.CorruptItem, StoreBroken) as error:
+        except DAMAGE as error:
             raise SourceDamaged(str(error)) from error
         if rows:
             self._write(rows, None)

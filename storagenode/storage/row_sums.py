@@ -16,12 +16,13 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Final, Protocol, TypeAlias
+from weakref import WeakSet
 
 from trizone.dynamo import codec
 from trizone.dynamo.change import decode_change
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
-from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE, StoreBroken
 
 _PERSON: Final = b"trizone rows 1"
 """BLAKE2b's personalisation: these hashes are like no others. The number is the version of what is hashed."""
@@ -32,8 +33,9 @@ _number: Final = int.from_bytes
 _WITH_HEADER: Final = (layout.ITEM[0], layout.TOMBSTONE[0], layout.LOCAL_INDEX[0])
 _NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0], layout.DEFERRED[0])
 _OWN: Final = layout.META + b"\x00"
-_PLAIN: Final = (layout.META[0], layout.EXPIRY[0])
-"""Rows without their own checksum. Only the sum detects their corruption."""
+_UNCHECKED_META: Final = (layout.meta_key(b""), layout.TALLY)
+_TOMBSTONE: Final = layout.TOMBSTONE[0]
+SLICE_BYTES_MAX: Final = 4 << 20
 _ALL_LOW: Final = b"\x00"
 _ALL_HIGH: Final = b"\xff" * 8
 
@@ -73,17 +75,24 @@ def item_moved(key: bytes, before: bytes | None, after: bytes | None) -> int:
 
 
 def verify_row(key: bytes, value: bytes) -> None:
-    """Check a row by its own checksum, if its kind has one. Raises CorruptItem, StoreBroken."""
+    """Check a row by its own checksum, or else by the form of its kind. Raises CorruptItem, StoreBroken."""
     kind = key[0]
     if kind in _WITH_HEADER:
-        codec.verify(key[1:], value)
+        codec.opened(key[1:], value)
+        if kind == _TOMBSTONE and len(value) > codec.HEADER_SIZE:  # the checksum omits the kind
+            raise StoreBroken("an item stands among the tombstones")
+        if kind != _TOMBSTONE and value[1] & codec.TOMBSTONE:
+            raise StoreBroken("a tombstone stands among the items")
     elif kind == layout.CHANGE[0]:
         decode_change(value)
-    elif kind not in _PLAIN:
+    elif kind == layout.META[0]:
+        if not (key.startswith(_UNCHECKED_META) or key in layout.OWN_KEYS):
+            raise StoreBroken("a row has an unknown name")
+    elif kind != layout.EXPIRY[0] or value:
         layout.unchecked(value)
 
 
-@dataclass
+@dataclass(eq=False)
 class RowWalk:
     """Sums all rows during concurrent writes, keeping the sum current for the rows already visited.
 
@@ -122,11 +131,12 @@ class RowWalk:
 
     def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: int) -> None:
         """Verify and sum the next rows of that view."""
-        through, total, count = self._through, 0, 0
+        through, total, count, is_last = self._through, 0, 0, True
+        size_max = self.size + SLICE_BYTES_MAX
         for key, value in rows:
             try:
                 verify_row(key, value)
-            except (codec.CorruptItem, StoreBroken) as error:
+            except DAMAGE as error:
                 self.damaged_rows += 1
                 if len(self.damaged) < DAMAGED_TOLD_MAX:
                     self.damaged.append(str(error))
@@ -135,10 +145,11 @@ class RowWalk:
             self.size += len(key) + len(value)
             through = key
             count += 1
-            if count >= rows_max:
+            if count >= rows_max or self.size >= size_max:
+                is_last = False
                 break
         self.rows += count
-        self._slice = (through, total, count < rows_max)
+        self._slice = (through, total, is_last)
 
     def end(self) -> None:
         """Merge the slice and the writes made since it began."""
@@ -171,13 +182,13 @@ class _OpenedStore(Protocol):
 
 
 class RowSum:
-    """The kept sum of one store, and the walk that follows its writes."""
+    """The kept sum of one store, and the walks that follow its writes."""
 
     def __init__(self, value: int = 0, encrypted: bytes | None = None) -> None:
         """`encrypted`: the row `layout.ENCRYPTION_KEY`. Then `value` is of no use before `current` was called."""
         self.value = value
         self._encrypted = encrypted
-        self._walk: RowWalk | None = None
+        self._walks: WeakSet[RowWalk] = WeakSet()
 
     def current(self, keys: ReplicaKeys) -> int:
         """The sum. Raises StoreLocked, StoreBroken."""
@@ -194,16 +205,15 @@ class RowSum:
         return after, keys.encode_sum(after)
 
     def begin_walk(self) -> RowWalk:
-        """Start a walk, replacing any running one."""
-        self.void()
-        self._walk = RowWalk()
-        return self._walk
+        """Start a walk. It follows the writes for as long as its caller keeps it."""
+        self._walks.add(walk := RowWalk())
+        return walk
 
     def void(self) -> None:
-        """Invalidate the running walk, because the rows were replaced."""
-        if self._walk is not None:
-            self._walk.void = True
-            self._walk = None
+        """Invalidate the running walks, because the rows were replaced."""
+        for walk in self._walks:
+            walk.void = True
+        self._walks.clear()
 
     def after(self, changes: Moved) -> int:
         """The sum as it is after these changes."""
@@ -212,8 +222,9 @@ class RowSum:
     def take(self, value: int, changes: Moved) -> None:
         """These changes are written; `value` is what `after` gave."""
         self.value = value
-        if self._walk is not None:
-            self._walk.moved(changes)
+        if self._walks:
+            for walk in self._walks:
+                walk.moved(changes)
 
 
 def load_sum(store: _OpenedStore, position: int) -> RowSum:

@@ -59,7 +59,10 @@ class StoreCopy(Protocol):
 
 
 class Store(Protocol):
-    """The applied state of one partition replica. Reads see whole writes only. Errors are StoreErrors."""
+    """The applied state of one partition replica. Reads see whole writes only.
+
+    Errors are StoreErrors. Any read, and closing a scan, also raises CorruptItem if a damaged row may hide another.
+    """
 
     keys: ReplicaKeys
     """Set by its user. Without their cipher, whatever needs an item or the sum of an encrypted store raises
@@ -119,7 +122,7 @@ class Store(Protocol):
         ...
 
     def begin_walk(self) -> RowWalk:
-        """Start a sliced walk over all rows, replacing any other. Replacing or closing the store voids it."""
+        """Start a sliced walk over all rows. Replacing or closing the store voids it."""
         ...
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
@@ -215,6 +218,10 @@ class Stores(Protocol):
 
     def stage(self, partition: int, replica: int) -> Restoration:
         """As `restore`, for a replica that need not exist yet. It may run beside a restoration of the same replica."""
+        ...
+
+    def structural_damage(self, partition: int, replica: int) -> str:
+        """The first fault in a closed store's pages, which could crash the process; or empty. Raises OSError."""
         ...
 
     def clear_staged(self) -> None:

@@ -65,7 +65,7 @@ class Encrypting:
         except SourceReplaced:
             return
         except SourceDamaged as error:
-            hosted.events.damaged(hosted, str(error), hidden=True)
+            hosted.found_damage(error)
         except (OSError, StoreError) as error:
             _log.warning("the store of partition %d cannot be encrypted now: %s", hosted.partition_id, error)
             if not hosted.dropped:

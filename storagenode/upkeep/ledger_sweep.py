@@ -22,6 +22,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import next_key
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.storage.errors import DAMAGE
 
 SLICE_ROWS = 256
 """Ledger rows scanned per sweep."""
@@ -57,8 +58,14 @@ class LedgerSweep:
         now = self._clock.boottime()
         if now < walk.not_before:
             return []
-        with closing(hosted.store.scan(walk.start, b"")) as found:
-            rows = list(islice(found, SLICE_ROWS))
+        try:
+            with closing(hosted.store.scan(walk.start, b"")) as found:
+                rows = list(islice(found, SLICE_ROWS))
+            for key, stored in rows:
+                codec.verify(key, stored)
+        except DAMAGE as error:
+            hosted.found_damage(error)
+            return []
         if len(rows) == SLICE_ROWS:
             walk.start = next_key(rows[-1][0])
         else:
@@ -91,7 +98,7 @@ class LedgerSweep:
                 hosted = self._find(self._requests.topology.partition_for(item.table, item.key).id)
             except LookupError:
                 return False
-            if hosted is None or hosted.damage.refuses or not (hosted.owns_keys and hosted.holds_lease()):
+            if hosted is None or not (hosted.owns_keys and hosted.holds_lease()):
                 return False
             if hosted.partition.items.marks.may_hold(item.key, row.attempt):
                 return False

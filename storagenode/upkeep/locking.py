@@ -10,11 +10,12 @@ import logging
 from contextlib import suppress
 from typing import Final
 
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
-from trizone.storagenode.storage.errors import StoreBroken, StoreFull, StoreLocked
+from trizone.storagenode.storage.errors import DAMAGE, StoreFull, StoreLocked
 
 CHECK_SECONDS: Final = 0.25
 """The pause between looks while a replica is locked, and how long a leader waits for keys before it hands over."""
@@ -98,7 +99,7 @@ class Locking:
         pause, until = CALM_SECONDS, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
-            if not (hosted.store.keys.missing or hosted.damage.hidden):
+            if not (hosted.store.keys.missing or hosted.health.hides_rows):
                 pause = min(pause, self._unlock(hosted) if self._clock.boottime() <= until else 0.0)
             if hosted.locked and not (record is not None and self._keys.refusal(record.keys)):
                 pause = min(pause, CHECK_SECONDS)
@@ -123,10 +124,10 @@ class Locking:
         except StoreFull as error:
             self._space.write_failed(error)
             return CHECK_SECONDS
-        except StoreBroken as error:
+        except DAMAGE as error:
             # Snapshots copy deferred rows unread. If the replay fails again after a repair, its own has the flaw too.
             reason = f"its deferred entries cannot be applied ({error})"
-            hosted.events.damaged(hosted, reason, hidden=True, disowned=hosted in self._broken)
+            hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
             self._broken.add(hosted)
             return CHECK_SECONDS
         return CALM_SECONDS
@@ -170,7 +171,7 @@ class Locking:
     def _may_fetch(self, hosted: HostedReplica) -> bool:
         """A fetch that freed nothing, as from a locked leader, is repeated only once the entries have doubled."""
         replica, keys, deferred = hosted.replica, hosted.store.keys, _deferred_bytes(hosted)
-        if replica.leader in (0, replica.replica) or replica.wanted_snapshot is not None or hosted.damage.reason:
+        if replica.leader in (0, replica.replica) or replica.wanted_snapshot is not None or hosted.health.is_damaged:
             return False
         if not keys.missing or (keys.record is not None and self._keys.refusal(keys.record.keys)):
             return False  # it is replaying them, or its leader is locked too

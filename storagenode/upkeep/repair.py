@@ -12,11 +12,12 @@ from functools import partial
 from typing import Final
 
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
+from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthState, NoSource
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.errors import is_out_of_space
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Restoration, StoreError
@@ -32,6 +33,8 @@ UNREADABLE_SECONDS: Final = 5.0
 LOOK_BYTES: Final = 1 << 20
 """Bytes read to test whether the log is readable again."""
 
+NEEDS_SPACE: Final = "the repair waits for disk space"
+NEEDS_PEER: Final = "the repair waits for another replica's snapshot"
 REMEDY: Final = (
     "neither its own snapshot and log nor another replica is whole; its intact rows are served, requests that "
     "meet a damaged one fail: write the items that are missing again, or load the table from a backup"
@@ -54,61 +57,58 @@ class Repairs:
         self._copier = copier
         self._installer = installer
         self._executor = parts.executor
-        self._busy: set[int] = set()
+        self._busy: set[HostedReplica] = set()
         self.repaired = 0
 
-    def damaged(self, hosted: HostedReplica, reason: str, *, hidden: bool, disowned: bool = False) -> None:
-        """Start repairing this replica's corrupt rows, unless the damage is already known."""
-        before = hosted.damage
-        hosted.damage = before._replace(
-            reason=before.reason or reason,
-            hidden=before.hidden or hidden,
-            disowned=before.disowned or disowned,
-            unreadable=False,
-        )
-        if not hosted.dropped and hosted.partition_id not in self._busy:
-            self._busy.add(hosted.partition_id)
-            _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, reason)
+    def damaged(self, hosted: HostedReplica, fault: Damage, reason: str, covers: int = 0) -> None:
+        """Record a fault of this replica, and have it repaired."""
+        hosted.change_health(Found(fault, reason, covers))
+        self.resume(hosted)
+
+    def resume(self, hosted: HostedReplica) -> None:
+        """Start the repair that the replica's health calls for, unless it is running."""
+        if hosted.health.is_damaged and not hosted.dropped and hosted not in self._busy:
+            self._busy.add(hosted)
+            _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, hosted.health.reason)
             self._tasks.essential(self._repair(hosted))
             self._tasks.essential(self._avoid_leading(hosted))
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Committed entries are unreadable: fetch the state from a replica that has applied them."""
         self._damaged_segments.add(error)
-        unreadable = isinstance(error, LogUnreadable) and not hosted.damage.reason
-        hosted.damage = hosted.damage._replace(covers=hosted.replica.commit)
         hosted.lose_state()
-        self.damaged(hosted, "the log that it goes on with is damaged", hidden=True, disowned=True)
-        hosted.damage = hosted.damage._replace(unreadable=unreadable)
+        fault = Damage.LOG_READ if isinstance(error, LogUnreadable) else Damage.LOG
+        self.damaged(hosted, fault, "the log that it goes on with is damaged", hosted.replica.commit)
 
     async def _repair(self, hosted: HostedReplica) -> None:
         offered: set[int] = set()
         pause = AGAIN_SECONDS_FIRST
         try:
-            while hosted.damage.reason and not hosted.dropped:
-                if hosted.damage.unreadable and await self._reads_again(hosted):
-                    break
+            while hosted.health.is_damaged and not hosted.dropped:
+                if hosted.health.faults == {Damage.LOG_READ} and await self._reads_again(hosted):
+                    continue
                 await self._let_another_lead(hosted, offered)
                 try:
                     if await self._from_own(hosted) or await self._from_another(hosted):
-                        break
+                        continue  # new damage may have been found since
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):
                         raise
                     self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
+                    hosted.change_health(Blocked(NEEDS_SPACE))
                 await asyncio.sleep(pause)
                 pause = min(2 * pause, AGAIN_SECONDS_MAX)
         finally:
-            self._busy.discard(hosted.partition_id)
+            self._busy.discard(hosted)
         if not hosted.dropped:
             self.repaired += 1
             _log.warning("partition %d is whole again", hosted.partition_id)
 
     async def _avoid_leading(self, hosted: HostedReplica) -> None:
         """A replica may win an election during a long repair, and would then block its partition."""
-        while hosted.damage.reason and not hosted.dropped:
+        while hosted.health.is_damaged and not hosted.dropped:
             await asyncio.sleep(AGAIN_SECONDS_FIRST)
-            if hosted.damage.refuses:
+            if hosted.health.is_damaged and not hosted.health.serves:
                 self._hand_overs.to_intact(hosted, HAND_OVER_SECONDS)
 
     async def _let_another_lead(self, hosted: HostedReplica, offered: set[int]) -> None:
@@ -135,7 +135,7 @@ class Repairs:
 
         def is_all() -> bool:
             goes_on = applied >= hosted.replica.first_position - 1
-            return hosted.damage.unreadable and goes_on and not hosted.dropped
+            return hosted.health.faults == {Damage.LOG_READ} and goes_on and not hosted.dropped
 
         while is_all():
             try:
@@ -153,7 +153,7 @@ class Repairs:
 
     async def _from_own(self, hosted: HostedReplica) -> bool:
         """Rebuild from the local snapshot, or from an untrimmed log. Later entries are replayed afterwards."""
-        if hosted.damage.disowned or hosted.replica.lacks_state:
+        if not hosted.health.trusts_own_files or hosted.replica.lacks_state:
             return False
         async with self._copier.bulk:
             if hosted.dropped:  # the log has forgotten it too
@@ -162,8 +162,8 @@ class Repairs:
             if made is None:
                 return False
             restoration, applied = made
-            # The replica may since have been dropped, or its log trimmed past the rebuilt state.
-            if hosted.dropped or applied < hosted.replica.first_position - 1:
+            # The replica may since have been dropped or found diverged, or its log trimmed past the rebuilt state.
+            if hosted.dropped or not hosted.health.trusts_own_files or applied < hosted.replica.first_position - 1:
                 await self._executor.run(restoration.discard)
                 return hosted.dropped
             hosted.lose_state()
@@ -177,18 +177,19 @@ class Repairs:
         snapshot = self._newest_installed(hosted)
         try:
             if snapshot is not None and snapshot.position >= first - 1:
+                if self._copier.space.short:  # a corrupt snapshot can give up its space
+                    await self._executor.run(partial(self._folder.verify, snapshot))
                 restoration, store = await self._copier.restore(hosted, snapshot)
                 return restoration, store.applied().position
         except (SnapshotCorrupt, RowsDamaged) as error:
             _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
-            if hosted.damage.reason:
-                hosted.damage = hosted.damage._replace(snapshot_corrupt=True)
         except (OSError, StoreError) as error:
             if is_out_of_space(error):
                 raise
             _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
             return None
         if first > 1:
+            hosted.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
             return None
         try:
             return await self._executor.run(partial(self._empty_store, hosted)), 0
@@ -220,27 +221,37 @@ class Repairs:
         replica = hosted.replica
         others = [each for each in hosted.nodes if each != replica.replica]
         if replica.role == "leader":
-            self._beyond_repair(hosted)
+            await self._beyond_repair(hosted)
             return False
         async with self._copier.bulk:  # a snapshot of the damaged state must not appear during the fetch
-            if not hosted.damage.reason:  # a snapshot from the leader was installed meanwhile
+            if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
                 return True
         hopeful = False
         for source in sorted(others, key=lambda each: each != replica.leader):
             if hosted.dropped:  # the log has forgotten it too
                 return False
-            replica.snapshots.want_state(max(hosted.damage.covers, self._log.snapshot_position(hosted.partition_id)))
+            replica.snapshots.want_state(max(hosted.health.covers, self._log.snapshot_position(hosted.partition_id)))
             hosted.touch()
             hopeful |= await self._installer.mend(hosted, source)
             replica.snapshots.want_no_state()  # a replica that waits for another's state takes no snapshots of its own
             hosted.touch()
-            if not hosted.damage.reason:
+            if not hosted.health.is_damaged:
                 return True
-        if not hopeful:
-            self._beyond_repair(hosted)
+        if hopeful:
+            hosted.change_health(Blocked(NEEDS_SPACE if self._installer.lacks_space(hosted) else NEEDS_PEER))
+        else:
+            await self._beyond_repair(hosted)
         return False
 
-    def _beyond_repair(self, hosted: HostedReplica) -> None:
-        if not hosted.damage.beyond_repair:
-            hosted.damage = hosted.damage._replace(beyond_repair=True)
+    async def _beyond_repair(self, hosted: HostedReplica) -> None:
+        """The replica may serve its intact rows only if its sum shows that none is hidden."""
+        try:
+            if not (hosted.health.hides_rows or hosted.dropped):
+                await require_whole(hosted.store, self._executor, self._copier.pace.take)
+        except RowsDamaged as error:
+            hosted.found_damage(error.__cause__ or error)
+        except StoreError:
+            return
+        if hosted.health.state is HealthState.REPAIRING:
+            hosted.change_health(NoSource())
             _log.error("partition %d is damaged beyond repair: %s", hosted.partition_id, REMEDY)

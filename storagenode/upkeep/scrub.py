@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
@@ -17,12 +17,13 @@ from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
-from trizone.storagenode.storage.errors import StoreLocked
-from trizone.storagenode.storage.row_sums import RowWalk
+from trizone.storagenode.storage.errors import DAMAGE, StoreLocked
+from trizone.storagenode.storage.integrity.verification import require_intact
 from trizone.storagenode.storage.store import StoreBroken
 from trizone.storagenode.upkeep.repair import Repairs
 
@@ -39,6 +40,7 @@ BYTES_PER_SECOND_MIN: Final = 4 << 20
 """The minimum scrub rate: about 1 % of a core."""
 SHARE_OF_INTERVAL: Final = 0.5
 """Rounds start this fraction of the interval apart, so damage just after a check is still found within it."""
+LOCKED_SECONDS: Final = 2.0
 PAUSE_SECONDS_MIN: Final = 0.1
 
 _log = logging.getLogger(__name__)
@@ -89,11 +91,23 @@ class Scrub:
         while True:
             begun = self._clock.boottime()
             self._pace.bytes_per_second = self._needed()
-            for hosted in list(self._replicas):
-                await self.check(hosted)
+            locked = await self._check_unlocked(self._replicas)
             await self.check_log()
-            left = self._interval * SHARE_OF_INTERVAL - (self._clock.boottime() - begun)
-            await asyncio.sleep(max(left, PAUSE_SECONDS_MIN))
+            ends = begun + self._interval * SHARE_OF_INTERVAL
+            while locked and self._clock.boottime() + LOCKED_SECONDS < ends:
+                await asyncio.sleep(LOCKED_SECONDS)
+                locked = await self._check_unlocked(locked)
+            locked.clear()
+            await asyncio.sleep(max(ends - self._clock.boottime(), PAUSE_SECONDS_MIN))
+
+    async def _check_unlocked(self, replicas: Iterable[HostedReplica]) -> list[HostedReplica]:
+        """Returns those that lack their keys, as all encrypted ones do just after a start."""
+        locked = []
+        for hosted in replicas:
+            await self.check(hosted)
+            if hosted.locked and not hosted.dropped:
+                locked.append(hosted)
+        return locked
 
     def _needed(self) -> int:
         """Bytes per second for the round that begins."""
@@ -115,27 +129,17 @@ class Scrub:
                 self.rows_checked += walk.rows - seen
                 seen = walk.rows
                 if walk.whole:
-                    self._found(hosted, walk)
+                    self.replicas_checked += 1
+                    self.damaged_rows += walk.damaged_rows
+                    require_intact(walk, hosted.store)
                 before, work = work, walk.size + walk.rows * ROW_BYTES
                 await self._pace.take(work - before)
         except StoreLocked:
             return
-        except StoreBroken as error:
+        except DAMAGE as error:
             if _may_be_checked(hosted):
-                self._repairs.damaged(hosted, f"its store cannot be read ({error})", hidden=True)
-
-    def _found(self, hosted: HostedReplica, walk: RowWalk) -> None:
-        self.replicas_checked += 1
-        self.damaged_rows += walk.damaged_rows
-        if walk.sum != hosted.store.row_sum():
-            self.wrong_sums += 1
-            reason = f"{walk.rows} rows are not those that were written"
-            if walk.damaged:
-                reason += f", {walk.damaged_rows} are damaged ({walk.damaged[0]})"
-            self._repairs.damaged(hosted, reason, hidden=True)
-        elif walk.damaged:
-            reason = f"{walk.damaged_rows} rows are damaged ({walk.damaged[0]})"
-            self._repairs.damaged(hosted, reason, hidden=False)
+                self.wrong_sums += isinstance(error, StoreBroken)
+                hosted.found_damage(error)
 
     # --- the node's log ---
 
@@ -173,7 +177,9 @@ class Scrub:
         questions: dict[int, replication_pb2.SumsRequest] = {}
         own: dict[int, dict[int, int]] = {}
         for hosted in self._replicas:
-            if not hosted.owns_keys or hosted.damage.reason:  # sealed replicas release their rows at different times
+            if (
+                not hosted.owns_keys or hosted.health.is_damaged
+            ):  # sealed replicas release their rows at different times
                 continue
             known = hosted.partition.row_sums.known()
             if self._agreed.get(hosted.partition_id) == (max(known), hosted.replica.membership.version):
@@ -239,7 +245,7 @@ class Scrub:
 
     def _differs(self, hosted: HostedReplica) -> None:
         reason = "its rows differ from those of the two other replicas"
-        self._repairs.damaged(hosted, reason, hidden=True, disowned=True)
+        self._repairs.damaged(hosted, Damage.DIVERGED, reason)
 
     async def serve(self, message: bytes) -> bytes:
         """Answer a leader's Peer/Sums call."""
@@ -249,10 +255,11 @@ class Scrub:
             return reply.SerializeToString()
         for asked in request.replicas:
             hosted = self._replicas.get(asked.partition)
-            if hosted is None or hosted.replica.replica != asked.replica or not _may_be_checked(hosted):
+            if hosted is None or hosted.replica.replica != asked.replica:
                 continue
             if asked.differs:
                 self._differs(hosted)
+            if not _may_be_checked(hosted):
                 continue
             known = hosted.partition.row_sums.known()
             positions = [position for position in asked.positions if position in known]
@@ -263,7 +270,7 @@ class Scrub:
 
 def _may_be_checked(hosted: HostedReplica) -> bool:
     """Whether the replica has its state and its keys, and nothing is known to be wrong with it."""
-    return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.damage.reason)
+    return not (hosted.dropped or hosted.locked or hosted.replica.lacks_state or hosted.health.is_damaged)
 
 
 def _split(sums: bytes) -> list[int]:

@@ -7,14 +7,15 @@ ordinary log entry, flagged as written by the service.
 from __future__ import annotations
 
 import asyncio
-import logging
 from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
-from trizone.dynamo.codec import CorruptItem, header_of, stamp_milliseconds
+from trizone.dynamo.codec import header_of, stamp_milliseconds
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.expiry import row_keys
+from trizone.storagenode.storage.errors import DAMAGE
+from trizone.storagenode.storage.integrity.verification import Verification
 
 BATCH_ROWS: Final = 100
 """Items deleted in one go."""
@@ -24,8 +25,6 @@ STEPS_MAX: Final = 50
 """Maximum backfill steps of an expiry index per sweep."""
 STEP_WAIT_SECONDS: Final = 0.005
 
-_log = logging.getLogger(__name__)
-
 
 class TimeToLive:
     """Sweeps every `interval` seconds."""
@@ -34,6 +33,7 @@ class TimeToLive:
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
+        self._verifications: dict[int, tuple[tuple[int, int], Verification | None]] = replicas.notes()
         self._spared: dict[int, set[bytes]] = {}  # row keys that the last sweep left, by partition
 
     async def run(self) -> None:
@@ -53,18 +53,31 @@ class TimeToLive:
         try:
             await self._make_whole(hosted)
             await self._delete(hosted)
-        except CorruptItem as error:
-            _log.error("partition %d: expired items cannot be deleted: %s", hosted.partition_id, error)
+        except DAMAGE as error:
+            hosted.found_damage(error)
 
     async def _make_whole(self, hosted: HostedReplica) -> None:
         for _ in range(STEPS_MAX):
             expiry = hosted.partition.expiry
             if expiry is None or expiry.is_whole or not hosted.owns_keys:
                 return
+            if not self._is_verified(hosted, expiry.generation):
+                await asyncio.sleep(STEP_WAIT_SECONDS)
+                continue
             position = hosted.propose(expiry.next_step(hosted.store))
             while hosted.owns_keys and hosted.partition.applied.position < position:
                 await asyncio.sleep(STEP_WAIT_SECONDS)
                 hosted.applying.flush()
+
+    def _is_verified(self, hosted: HostedReplica, generation: int) -> bool:
+        """Take a step in verifying the store, once a term. An item that it hid from the backfill would never expire."""
+        term = hosted.replica.epoch, generation
+        known, verification = self._verifications.get(hosted.partition_id, (None, None))
+        if known != term:
+            verification = Verification(hosted.store)
+        has_passed = verification is None or verification.step()
+        self._verifications[hosted.partition_id] = term, None if has_passed else verification
+        return has_passed
 
     async def _delete(self, hosted: HostedReplica) -> None:
         """A client can read back an item that it wrote already expired, as in DynamoDB: one sweep spares it."""
@@ -93,11 +106,13 @@ class TimeToLive:
 
 def _expire(hosted: HostedReplica, keys: list[bytes], wall_ms: int) -> None:
     """Delete the expired items among these row keys. Raises CorruptItem."""
-    for key in keys:
-        position = hosted.next_position
-        decision = hosted.partition.expire(key, wall_ms, position)
-        if decision is not None:
-            hosted.payloads.append(decision.payload)
-            hosted.answers.expect(position)  # later replies may depend on this entry
-            hosted.meter.usage.items_expired += 1
-    hosted.propose_gathered()
+    try:
+        for key in keys:
+            position = hosted.next_position
+            decision = hosted.partition.expire(key, wall_ms, position)
+            if decision is not None:
+                hosted.payloads.append(decision.payload)
+                hosted.answers.expect(position)  # later replies may depend on this entry
+                hosted.meter.usage.items_expired += 1
+    finally:
+        hosted.propose_gathered()

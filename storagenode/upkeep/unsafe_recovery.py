@@ -14,11 +14,13 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file
 from trizone.replication.effects import HardState
 from trizone.replication.membership import Member, Membership
 from trizone.replication.messages import MEMBERSHIP, Entry
+from trizone.storagenode.health_file import load_healths, save_healths
 from trizone.storagenode.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
@@ -60,14 +62,21 @@ class StoppedNode:
         content = read_file(disk, f"{data}/{FILE_NAME}")
         if content is None or not has_log(disk, f"{data}/log"):
             raise RecoveryRefused(f"{data} holds no storage node's log: there is nothing to go on with.")
-        self.node = msgspec.json.decode(content, type=Identity).node
+        identity = msgspec.json.decode(content, type=Identity)
+        self.node = identity.node
         self._stop = stop_files.last_stop(disk, data)
-        stop_files.forget_clean(disk, data)
+
+        def before_writing(flushes: int) -> None:
+            if evidence := FlushCounts(disk, data).loss(identity.node, identity.counted(flushes)):
+                raise RecoveryRefused(f"This node has forgotten writes ({evidence}): only --accept-loss lets it go on.")
+            stop_files.forget_clean(disk, data)
+
         self._log, found = NodeLog.open(
             disk,
             f"{data}/log",
             machine_crashed=self._stop is LastStop.MACHINE_CRASHED,
             segment_bytes=segment_bytes,
+            before_writing=before_writing,
         )
         self._found = found.replicas
 
@@ -84,7 +93,9 @@ class StoppedNode:
 
         If one is refused, none is changed. Raises RecoveryRefused, LogError.
         """
+        healths = load_healths(self._disk, self._data)
         for survivor in self.check(orders):
+            healths.pop(survivor.replica, None)  # if it differed from the lost replicas, it would wait for them
             epoch = survivor.epoch + AHEAD
             alone = Membership(
                 (survivor.replica,), survivor.membership.version + AHEAD, (Member(survivor.replica, self.node),)
@@ -96,6 +107,7 @@ class StoppedNode:
             batch = self._log.take()
             self._log.write(batch)
             self._log.written(batch)
+        save_healths(self._disk, self._data, healths)
 
     def _checked(self, partition: int, replica: int) -> Survivor:
         found = self._found.get(partition)

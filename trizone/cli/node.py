@@ -47,6 +47,11 @@ def _add_recover(actions: Any) -> None:
         default=[],
         help="goes on with this replica alone; may be repeated (without it: show what the node holds)",
     )
+    recover.add_argument(
+        "--accept-loss",
+        action="store_true",
+        help="let a node start that has forgotten writes, as when all were restored from copies of different times",
+    )
     recover.add_argument("--unsafe", action="store_true", help="do it, although acknowledged writes may be lost")
     recover.set_defaults(run=_recover)
 

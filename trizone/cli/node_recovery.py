@@ -6,7 +6,7 @@ import argparse
 import os
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from trizone.client.operator_access import settings_in
@@ -19,12 +19,17 @@ from trizone.errors import CommandError
 from trizone.local.data_directory import DataDirectory
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.data_folder import FolderError, take_folder
+from trizone.storagenode.identity import IdentityError, accept_loss
 from trizone.storagenode.log.errors import LogError
 from trizone.storagenode.upkeep.unsafe_recovery import RecoveryRefused, StoppedNode, Survivor, risk
 
 WARNING = (
     "Nothing was changed. Do this only when the other replicas are lost for good: if their nodes ever run again, both "
     "sides may take writes, and one side's are lost. Say --unsafe to do it."
+)
+LOSS_WARNING = (
+    "Nothing was changed. If the other nodes are intact, start this one with an empty folder instead. Otherwise, "
+    "writes that it has forgotten may be lost on all nodes. Say --unsafe to do it."
 )
 JOURNAL_WARNING = (
     "This region votes for tables with strong consistency: {}. It may forget writes that it has confirmed, so it must "
@@ -35,6 +40,10 @@ JOURNAL_WARNING = (
 def recover(arguments: argparse.Namespace) -> int:
     """Show what the node holds or, with --partition and --unsafe, make these replicas lead alone."""
     settings = _settings(arguments.data, arguments.config, arguments.node)
+    if arguments.accept_loss:
+        _accept_loss(settings, unsafe=arguments.unsafe)
+        if not arguments.partition:
+            return 0
     with _stopped(settings) as node:
         topology = load_catalog(LocalDisk(), settings.data)
         survivors = node.survivors()
@@ -56,6 +65,16 @@ def recover(arguments: argparse.Namespace) -> int:
     return 0
 
 
+def _accept_loss(settings: StorageNodeSettings, *, unsafe: bool) -> None:
+    with _locked(settings) as folder:
+        if strong := _strong_tables(load_catalog(LocalDisk(), folder)):
+            print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
+        if not unsafe:
+            raise CommandError(LOSS_WARNING, code=1)
+        accept_loss(LocalDisk(), folder, settings.cluster_id)
+    print(f"Node {settings.name} votes again with the data that it has, once it is started.")
+
+
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:
     """The node's settings, from its files or from those that `trizone up` wrote into `data`."""
     path = DataDirectory(data).config / f"{name}.toml"
@@ -70,6 +89,13 @@ def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSetting
 @contextmanager
 def _stopped(settings: StorageNodeSettings) -> Iterator[StoppedNode]:
     """Open the stopped node and keep it from starting. Raises CommandError."""
+    with _locked(settings) as folder, closing(StoppedNode(LocalDisk(), folder, settings.log_segment_bytes)) as node:
+        yield node
+
+
+@contextmanager
+def _locked(settings: StorageNodeSettings) -> Iterator[str]:
+    """Hold the lock of the node's folder, and give its path. Raises CommandError."""
     if not Path(settings.data).is_dir():
         raise CommandError(f"There is no data directory {settings.data}.")
     try:
@@ -77,12 +103,8 @@ def _stopped(settings: StorageNodeSettings) -> Iterator[StoppedNode]:
     except FolderError as error:
         raise CommandError(f"{error} Stop the node first.", code=1) from None
     try:
-        node = StoppedNode(LocalDisk(), taken.settings.data, settings.log_segment_bytes)
-        try:
-            yield node
-        finally:
-            node.close()
-    except (RecoveryRefused, LogError, OSError) as error:
+        yield taken.settings.data
+    except (RecoveryRefused, IdentityError, LogError, OSError) as error:
         raise CommandError(f"{str(error).rstrip('.')}.", code=1) from None
     finally:
         os.close(taken.lock)

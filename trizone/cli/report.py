@@ -21,12 +21,14 @@ COLOURS = {
 }
 WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
+PARTITIONS_NAMED = 5
 
 
 def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     """Print one line for each process and each table or, with `details`, each partition."""
     if as_json:
         content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
+        content |= {"problems": status.problems} if status.problems else {}
         content |= {"archive": status.archive} if status.archive else {}
         content |= {"encryption": status.encryption} if status.encryption else {}
         print_json(content | ({"sealed_partitions": status.sealed_partitions} if status.sealed_partitions else {}))
@@ -51,9 +53,20 @@ def show(status: Status, *, as_json: bool, details: bool = False) -> None:
     else:
         print_table(("table", "state", "partitions", "with leader", "note"), _table_health(status))
         print("\n--details shows every partition and replica, --table NAME those of one table.")
+    _show_problems(status)
     _show_hot(status)
     _show_archive(status)
     _show_encryption(status)
+
+
+def _show_problems(status: Status) -> None:
+    for each in status.problems:
+        ids = ", ".join(map(str, each.partitions[:PARTITIONS_NAMED])) + ", …" * (
+            len(each.partitions) > PARTITIONS_NAMED
+        )
+        where = f" in {counted(len(each.partitions), 'partition')} ({ids})" if ids else ""
+        print(f"\n{printable(each.node)} is {each.state}{where}{printable(each.detail and f': {each.detail}')}")
+        print(f"  {printable(each.remedy)}")
 
 
 def _show_encryption(status: Status) -> None:

@@ -12,6 +12,7 @@ from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
+from trizone.cluster.troubles import REMEDIES
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
@@ -36,7 +37,7 @@ class ReplicaStatus:
 class PartitionStatus:
     """One partition. `range` is its first and last hash in hexadecimal; `leader` the node's name, if one leads.
 
-    `state` is ok, rebuilding (its membership is changing) or degraded (a full replica's node does not respond, there
+    `state` is ok, rebuilding (its membership is changing) or degraded (a full replica does not respond or work, there
     are too few replicas, or two share a zone).
 
     `keys` are its row keys in hexadecimal: the lowest, and the first above it, or None at the table's end. The units
@@ -120,6 +121,17 @@ class ArchiveStatus:
 
 
 @dataclass(frozen=True)
+class NodeProblem:
+    """A node that has stopped, or some of its replicas that do not work for the same reason."""
+
+    node: str
+    state: str
+    partitions: tuple[int, ...]
+    detail: str
+    remedy: str
+
+
+@dataclass(frozen=True)
 class Status:
     """What `trizone status` prints."""
 
@@ -142,6 +154,7 @@ class Status:
     """None while it is unused."""
     own_addresses: tuple[str, ...] = ()
     """Each router's `own_listen`. Routers of one machine may share the address in `processes`."""
+    problems: tuple[NodeProblem, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -172,7 +185,22 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         archive=next(_archives(members.values()), None),
         own_addresses=tuple(each.address for each in _routers(members.values())),
         jobs=JOBS.all(merge_records({}, map(record_from_wire, catalog.records))),
+        problems=tuple(_problems(reports.values(), members.values(), absent)),
     )
+
+
+def _problems(
+    reports: Iterable[node_pb2.Report], members: Iterable[admin_pb2.StatusReply], absent: Sequence[str]
+) -> Iterator[NodeProblem]:
+    failures = {name: failure for member in members for name, failure in member.node_failures.items()}
+    yield from (NodeProblem(name, "stopped", (), "", failures[name]) for name in absent if name in failures)
+    for report in sorted(reports, key=lambda report: report.node.name):
+        troubled = defaultdict(list)
+        for replica in report.replicas:
+            if replica.trouble:
+                troubled[replica.trouble, replica.trouble_detail].append(replica.partition)
+        for (trouble, detail), ids in troubled.items():
+            yield NodeProblem(report.node.name, trouble, tuple(sorted(ids)), detail, REMEDIES.get(trouble, ""))
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:
@@ -364,7 +392,8 @@ def _partition(
 
 def _state(record: common_pb2.PartitionRecord, reported: dict[int, Any]) -> str:
     wanted = [place for place in record.replicas if place.replica not in record.leaving]
-    whole = all(not place.log_only and place.replica in reported.get(place.node, {}) for place in wanted)
+    replicas = (None if place.log_only else reported.get(place.node, {}).get(place.replica) for place in wanted)
+    whole = all(replica is not None and not replica.trouble for replica in replicas)
     if record.change:
         return "rebuilding"
     return "ok" if whole and len({place.zone for place in wanted}) == max(len(wanted), REPLICAS) else "degraded"

@@ -91,6 +91,9 @@ class Feature(IntEnum):
 
     DAX_LISTS = 22
     """The internal table of the lists of attribute names that DAX clients know by number."""
+    ROLL_CALL = 23
+    """A restarted node asks its peers and auto-admin what they have heard of it, and auto-admin's members count their
+    flushes. Failures mark damage with a flag."""
 
 
 SUPPORTED_LEVEL = int(max(Feature))

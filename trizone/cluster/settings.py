@@ -150,6 +150,9 @@ class StorageNodeSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fi
     """A snapshot is due when the log since the last one is larger than the partition, and larger than this."""
     snapshot_bytes_per_second: Bytes = 64 << 20
     """The node's rate limit for copying snapshots."""
+    roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
+    """How long a restarted process waits for absent peers, which may know that it has [lost
+    writes](disks.md#a-process-that-has-forgotten). `inf` waits without end."""
     scrub_interval: Seconds = 3600.0
     """The time in which every row is checked for damage, if `scrub_bytes_per_second` allows."""
     scrub_bytes_per_second: Bytes = 32 << 20
@@ -253,6 +256,9 @@ class AutoAdminSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fiel
     """How many seconds of capacity a table or index has when it is created, or when its throttling is turned on."""
     control_plane_requests_per_second: Count = 2_500
     """With throttling, how many calls that describe, list or change tables each router serves in a second."""
+    roll_call_seconds: Annotated[float, Meta(ge=0)] = 4.0
+    """How long a restarted process waits for absent peers, which may know that it has [lost
+    writes](disks.md#a-process-that-has-forgotten). `inf` waits without end."""
     feature_level_max: Annotated[int, Meta(ge=-1)] = -1
     """The feature level rises no higher than this, which keeps a downgrade possible. -1: no limit."""
 

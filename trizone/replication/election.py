@@ -12,6 +12,30 @@ from trizone.replication.quorum import is_majority, reached_by_majority
 
 
 @dataclass(slots=True)
+class Doubt:
+    """A restarted replica's doubt about its own log: damage to the last flushes can look like a power cut.
+
+    Its vote then counts only if all voters agree, so that a peer with the lost entries can refuse. The doubt ends once
+    it has all that a leader has committed, or `seconds` after its first vote, because that peer may never answer.
+    """
+
+    seconds: float = 0.0
+    since: float | None = None
+
+    def holds(self, now: float) -> bool:
+        """Whether a vote that is given now is doubtful."""
+        if self.since is None:
+            self.since = now
+        if now >= self.since + self.seconds:
+            self.end()
+        return bool(self.seconds)
+
+    def end(self) -> None:
+        """Votes count as usual from now on."""
+        self.seconds = 0.0
+
+
+@dataclass(slots=True)
 class Ballot:
     """The votes for one candidate in `epoch`, or the pre-votes if `pre` is set.
 
@@ -23,18 +47,22 @@ class Ballot:
     ordered: bool = False
     refused: bool = False
     granted: dict[int, float] = field(default_factory=dict)
+    doubtful: set[int] = field(default_factory=set)
 
-    def grant(self, voter: int, serve_from: float) -> None:
+    def grant(self, voter: int, serve_from: float, doubtful: bool = False) -> None:
         """Records a vote and the expiry of the lease that it reports."""
         self.granted[voter] = serve_from
+        if doubtful and not self.ordered:  # a leader hands over only to a replica with its whole log
+            self.doubtful.add(voter)
 
     def serve_from(self, membership: Membership) -> float:
         """When the leases of some majority have ended: every older lease rests on one of its voters."""
         return -reached_by_majority(membership, lambda voter: -self.granted.get(voter, -NEVER))
 
     def won(self, membership: Membership) -> bool:
-        """Whether a majority of each set of voters is for the candidate."""
-        return is_majority(membership, self.granted)
+        """Whether a majority of each set of voters is for the candidate without doubt, or else all voters are."""
+        is_unanimous = self.granted.keys() >= set(membership.replicas())
+        return is_majority(membership, self.granted if is_unanimous else self.granted.keys() - self.doubtful)
 
     def requests(self, candidate: int, membership: Membership, log: Log) -> list[VoteRequest]:
         """The vote requests for the other voters."""

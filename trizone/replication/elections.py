@@ -96,7 +96,10 @@ class Elections:
         if granted:
             self._yield_to(request, now)
         epoch = request.epoch if granted else state.epoch
-        effects.send_at_once.append(VoteReply(state.replica, request.sender, epoch, granted, pre=True))
+        doubtful = granted and state.doubt.holds(now)
+        effects.send_at_once.append(
+            VoteReply(state.replica, request.sender, epoch, granted, pre=True, doubtful=doubtful)
+        )
 
     def step_vote_request(self, request: VoteRequest, now: float, effects: EffectsBuilder) -> None:
         """Grants or refuses a vote. The reply waits for the flush."""
@@ -116,7 +119,10 @@ class Elections:
             effects.save = HardState(state.epoch, state.vote)
             state.stand_at = now + state.election_timeout()
         left = self._lease_left(now) if granted else 0.0
-        effects.send_after_flush.append(VoteReply(state.replica, request.sender, state.epoch, granted, lease_left=left))
+        doubtful = granted and state.doubt.holds(now)
+        effects.send_after_flush.append(
+            VoteReply(state.replica, request.sender, state.epoch, granted, lease_left=left, doubtful=doubtful)
+        )
 
     def step_vote_reply(self, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
         """Counts a vote or a pre-vote."""
@@ -131,7 +137,7 @@ class Elections:
             ballot.refused = True
         if ballot is None or not reply.granted or (reply.pre, reply.epoch) != (ballot.pre, ballot.epoch):
             return
-        ballot.grant(reply.sender, serve_from(state.timing, reply.lease_left, now))
+        ballot.grant(reply.sender, serve_from(state.timing, reply.lease_left, now), reply.doubtful)
         if not ballot.won(state.membership):
             return
         if not ballot.pre:
@@ -156,7 +162,7 @@ class Elections:
         if state.role == "candidate":
             transitions.become_follower(state, 0, now, effects)
         state.ballot = Ballot(state.epoch + 1, pre=True)
-        state.ballot.grant(state.replica, NEVER)
+        state.ballot.grant(state.replica, NEVER, state.doubt.holds(now))
         state.stand_at = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self.campaign(now, effects, ordered=False)
@@ -174,7 +180,7 @@ class Elections:
         state.vote = state.replica
         effects.save = HardState(state.epoch, state.vote)
         state.ballot = Ballot(state.epoch, ordered=ordered)
-        state.ballot.grant(state.replica, serve_from(state.timing, left, now))
+        state.ballot.grant(state.replica, serve_from(state.timing, left, now), state.doubt.holds(now))
         state.stand_at = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self._become_leader(state.ballot, now, effects)
@@ -238,6 +244,7 @@ class Elections:
     def _become_leader(self, ballot: Ballot, now: float, effects: EffectsBuilder) -> None:
         state = self._state
         state.ballot, state.stand_at = None, None
+        state.doubt.end()
         state.leading = Leadership(
             state.replica,
             state.epoch,

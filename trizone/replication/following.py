@@ -15,6 +15,9 @@ def step_append(state: State, message: Append, now: float, effects: EffectsBuild
     if message.epoch < state.epoch:
         effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, False, 0))
         return
+    if state.is_contradicted or (message.previous_position <= state.commit and _contradicts(state, message)):
+        state.is_contradicted = True
+        return
     if message.epoch > state.epoch:
         transitions.raise_epoch(state, message.epoch, now, effects)
     assert state.leading is None, "two leaders in one epoch"
@@ -28,6 +31,13 @@ def step_append(state: State, message: Append, now: float, effects: EffectsBuild
         match = max(match, state.commit)
     effects.install = state.missing.after(message, accepted)
     effects.send_after_flush.append(AppendReply(state.replica, message.sender, state.epoch, accepted, match, hint))
+
+
+def _contradicts(state: State, message: Append) -> bool:
+    """Whether the last entry of the message that is committed here has another epoch."""
+    count = min(len(message.entries), state.commit - message.previous_position)
+    epoch = message.entries[count - 1].epoch if count else message.previous_epoch
+    return state.log.epoch_at(message.previous_position + count) not in (None, epoch)
 
 
 def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[bool, int, int]:

@@ -49,6 +49,8 @@ class VoteReply:
     granted: bool
     pre: bool = False
     lease_left: float = 0.0
+    doubtful: bool = False
+    """The vote counts only in a unanimous election (`election.Doubt`)."""
 
 
 class Append(msgspec.Struct, frozen=True):
@@ -92,3 +94,8 @@ class HandOver:
 
 
 Message: TypeAlias = VoteRequest | VoteReply | Append | AppendReply | HandOver
+
+
+def is_binding_vote(message: Message) -> bool:
+    """Whether the message gives or requests a vote, and not just a pre-vote."""
+    return isinstance(message, VoteRequest | VoteReply) and not message.pre

@@ -6,7 +6,7 @@ from random import Random
 from typing import Literal
 
 from trizone.replication.effects import HardState
-from trizone.replication.election import Ballot
+from trizone.replication.election import Ballot, Doubt
 from trizone.replication.history import History
 from trizone.replication.leadership import Leadership
 from trizone.replication.lease import NEVER, Contact, NoContact
@@ -46,6 +46,7 @@ class State:
         contact: Contact | None = None,
         memory_bytes: int = MEMORY_BYTES,
         log_only: bool = False,
+        doubt_seconds: float = 0.0,
     ) -> None:
         self.replica = replica
         self.log_only = log_only
@@ -78,6 +79,9 @@ class State:
         """The commit position in the leader's latest append, even if that append was rejected."""
         self.held = 0
         """On a log replica, up to where every live full replica has the log, as the leader said."""
+        self.doubt = Doubt(doubt_seconds)
+        self.is_contradicted = False
+        """A leader's log differs in a committed entry, so a majority has lost data. No append is answered any more."""
         self.ballot: Ballot | None = None
         self.leading: Leadership | None = None
         self.stand_at: float | None = now + self.election_timeout()

@@ -104,6 +104,8 @@ def hear_commit(state: State, position: int) -> None:
     """Adopts the leader's commit position, as far as both logs are known to match."""
     state.heard_commit = max(state.heard_commit, position)
     commit_to(state, min(state.heard_commit, state.matched))
+    if state.doubt.seconds and position <= state.matched and state.log.epoch_at(position) == state.epoch:
+        state.doubt.end()  # before its first commit, a leader does not know how much is committed
 
 
 def commit_to(state: State, position: int) -> None:

@@ -423,6 +423,48 @@ tests:
       - eval_time: 5m
         alertname: TrizoneReplicaBeyondRepair
         exp_alerts: []
+  - name: TrizoneReplicaNotWorking fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_replicas_not_working{state="waiting",instance="n1:9090"}', values: "2x15" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: TrizoneReplicaNotWorking
+        exp_alerts:
+          - exp_labels: { severity: ticket, state: waiting, instance: "n1:9090" }
+            exp_annotations:
+              summary: "2 replicas on n1:9090 are waiting"
+              runbook_url: docs/using/troubleshooting.md#trizonereplicanotworking
+  - name: TrizoneReplicaNotWorking stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_storagenode_replicas_not_working{state="waiting",instance="n1:9090"}', values: "0x5 2x10" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: TrizoneReplicaNotWorking
+        exp_alerts: []
+  - name: TrizoneNodeDataUnusable fires
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_nodes_failed{instance="a1:9090"}', values: "1x15" }
+      - { series: 'trizone_autoadmin_leads{instance="a1:9090"}', values: "1x15" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: TrizoneNodeDataUnusable
+        exp_alerts:
+          - exp_labels: { severity: page, instance: "a1:9090" }
+            exp_annotations:
+              summary: "1 storage nodes have stopped because of their data; trizone status has the remedy"
+              runbook_url: docs/using/troubleshooting.md#trizonenodedataunusable
+  - name: TrizoneNodeDataUnusable stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_autoadmin_nodes_failed{instance="a1:9090"}', values: "0x15" }
+      - { series: 'trizone_autoadmin_leads{instance="a1:9090"}', values: "1x15" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: TrizoneNodeDataUnusable
+        exp_alerts: []
   - name: TrizoneIndexLag fires
     interval: 1m
     input_series:

@@ -30,6 +30,7 @@ from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import Changed, Refused, decide_write
 from trizone.storagenode.state.writes.metering import UNMETERED
 from trizone.storagenode.state.writes.results import Write, reply_of_all, reply_of_sizes, resting_on_all
+from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import StoreBroken
 
 PREPARE_MS_MAX: Final = 60_000
@@ -107,7 +108,7 @@ class WriteRun:
                 changes.append(outcome)
                 old_sizes.append(old.size)
                 sizes.append(outcome.size)
-        except (CorruptItem, StoreBroken):
+        except DAMAGE:
             return None
         if room < 0 or not self._meter.charge_if_covered(keys, list(map(write_units, old_sizes, sizes))):
             return None

@@ -11,6 +11,7 @@ import pytest
 from tests.property.worlds.indexes import World, shrink_limits, split_world
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds import index_feed, propagation
+from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.index_feed import FedBatch, FedRow, IndexFeed
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state import index_rows
@@ -165,5 +166,7 @@ def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _rou
     ],
 )
 def test_a_broken_rule_of_splits_is_noticed(broken: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    # An older leader records steps that are not confirmed yet, so the children do not repeat them.
+    monkeypatch.setattr(Backfill, "step", lambda self, fill: self._feed.fill_step(fill))
     monkeypatch.setattr(*broken)
     assert any(not split_world(seed, monkeypatch).is_right() for seed in range(300))

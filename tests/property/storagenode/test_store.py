@@ -10,6 +10,7 @@ from itertools import accumulate, islice
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.tiers import examples
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore

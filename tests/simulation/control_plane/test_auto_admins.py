@@ -15,7 +15,7 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.autoadmin.catalog.changes import first_change
 from trizone.autoadmin.consensus import replicated_log
 from trizone.autoadmin.consensus.member import AdminMember
-from trizone.autoadmin.consensus.records import MemberRecord, StateWrite
+from trizone.autoadmin.consensus.records import CATALOG, MemberRecord, StateWrite, with_checksum
 from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES
 from trizone.cluster.wire import members_pb2
@@ -269,6 +269,7 @@ def _of_old() -> MemoryState:
     state = MemoryState()
     state.write(StateWrite(MemberRecord(CLUSTER_ID, 1), changes=(first_change(CLUSTER_ID),)))
     del state._records[b"member"]
+    state._records[CATALOG] = with_checksum(CATALOG, state._records[CATALOG][4:].replace(b'"format":2', b'"format":1'))
     return state
 
 

@@ -7,14 +7,12 @@ partition keeps its disk, which is what the promise rests on.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from contextlib import closing
-from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.simulation.checkers.replicas import replicas_of, topology_of
+from tests.simulation.harness.stores import first_item_keys
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 if TYPE_CHECKING:
@@ -127,9 +125,8 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
     stores = [hosted.store for hosted in node.hosted_all() if isinstance(hosted.store, LmdbStore) and not hosted.locked]
     if not stores:
         return
-    store, end = storm.random.choice(stores), layout.prefix_end(layout.ITEM)
-    with closing(store.rows(layout.ITEM, end)) as rows:
-        found = [key for key, _ in islice(rows, 50)]
+    store = storm.random.choice(stores)
+    found = first_item_keys(store, 50)
     if not found:
         return
     key = storm.random.choice(found)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.simulation.faults.disks import unlucky_node
+from tests.simulation.faults.lost_writes import LOSSES, damage_newest_segment
 from tests.simulation.harness.cluster import CLUSTER_ID, SimulatedCluster
 from trizone.cluster.net.transport import UnaryHandler
 from trizone.cluster.wire import admin_pb2
@@ -35,6 +36,10 @@ async def flipped_bit_in_the_log(storm: Storm) -> None:
         return
     segments = [name for name in node.disk.files() if name.endswith(".segment")]
     if not segments:
+        return
+    if node.up and node.disk.fault is None and storm.random.random() < 0.5:  # aimed at the newest frames
+        await node.crash()
+        damage_newest_segment(node, storm.random.choice(LOSSES), storm.random)
         return
     path = storm.random.choice(segments)
     node.disk.flip_bit(path, storm.random.randrange(node.disk.size_of(path)), storm.random.randrange(8))

@@ -65,6 +65,7 @@ def draw_shape(random: Random) -> Shape:
         settings |= {**TRIMMING, "log_keep_seconds": random.choice((0.5, 5.0, 20.0))}
     split_pause = draw_split_pause(random)
     settings["second_follower_delay"] = random.choice((0.0, 0.02))
+    settings["roll_call_seconds"] = random.choice((0.0, 4.0))  # the wait outlasts leases, and would hide their bugs
     return Shape(zones, partitions, auto_admins, replace_after, settings, split_pause)
 
 

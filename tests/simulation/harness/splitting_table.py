@@ -144,8 +144,11 @@ class SplittingTable:
             await asyncio.sleep(0.5)
         raise AssertionError(f"{region} lacks writes")
 
-    async def check_index(self, region=EAST):
-        """The index comes to equal its table, and each of its rows went through rising versions."""
+    async def check_index(self, region=EAST, *, backfilled=False):
+        """The index comes to equal its table, and each of its rows went through rising versions.
+
+        A backfill sends a version again if its leader changed before it had verified its store.
+        """
         cluster = self.regions.clusters[region]
         await cluster.until(lambda: not any(wrong_indexes(cluster)), PATIENCE, step=0.1)
         wrong = [*wrong_indexes(cluster), *repeated_index_rows(cluster)]
@@ -156,7 +159,7 @@ class SplittingTable:
                 if entry.kind == NORMAL and isinstance(command := commands.decode(entry.payload), IndexWriteCommand):
                     for row in (row for row in command.rows if row.stored):
                         version = int(load(codec.body_of(row.stored))["n"]["N"])
-                        assert version > last[row.key], "an index row went back"
+                        assert version + backfilled > last[row.key], "an index row went back"
                         last[row.key] = version
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreError
@@ -63,11 +64,15 @@ def spoil(stores: WatchedStores, folder: Path, random: Random) -> None:
             shutil.rmtree(folder / name)
 
 
+def first_item_keys(store: LmdbStore, count: int) -> list[bytes]:
+    """Whole keys, read without the store's checks and its cipher."""
+    with closing(store._environment.scan(lambda reading: rows_from(reading, layout.ITEM))) as rows:
+        return [key for key, _ in islice(rows, count) if key.startswith(layout.ITEM)]
+
+
 def _spoil(store: LmdbStore, random: Random) -> None:
     """Some rows are gone, and nothing says so."""
-    store.encrypted = False  # it has no cipher, and only the rows' keys are needed
-    with closing(store.rows(layout.ITEM, layout.prefix_end(layout.ITEM))) as rows:
-        keys = [key for key, _ in islice(rows, SPOILT_ROWS_MAX)]
+    keys = first_item_keys(store, SPOILT_ROWS_MAX)
     with store._on_disk()._lmdb.begin(write=True) as writing:
         for key in keys:
             if random.random() < 0.5:

@@ -117,7 +117,7 @@ def missing_key_is_damage():
 
     with (
         patch.object(ReplicaKeys, "require", broken),
-        patch.object(scrub, "_may_be_checked", lambda hosted: not (hosted.dropped or hosted.damage.reason)),
+        patch.object(scrub, "_may_be_checked", lambda hosted: not (hosted.dropped or hosted.health.is_damaged)),
     ):
         yield
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
 from functools import wraps
 from typing import Any, Final, TypeAlias
 from unittest.mock import patch
@@ -71,12 +72,17 @@ def mutant(
             think=think,
             pause=pause,
             silence=silence,
-            shape=shape or Shape(),
+            shape=_without_roll_call(shape or Shape()),
             features=features or Features(),
         )
         return MUTANTS[name]
 
     return register
+
+
+def _without_roll_call(shape: Shape) -> Shape:
+    """A restarted voter must act at once, or the wait for its peers would hide what it has forgotten."""
+    return replace(shape, settings={**shape.settings, "roll_call_seconds": 0.0})
 
 
 def patched(target: Any, name: str, make: Callable[[Any], Callable[..., Any]]) -> AbstractContextManager[object]:

@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.harness import client
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import ATTRIBUTES, INDEX, STREAM, run_splitting
-from trizone.storagenode.feeds import propagation
+from trizone.storagenode.feeds import backfill, propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state.changes import regional_reads
 
@@ -203,9 +203,14 @@ def test_a_parent_stays_until_the_index_and_the_region_have_its_changes():
     run_splitting(story, EAST, WEST, **SOON_RETIRED)
 
 
-def is_filling(table):
+def has_verified_a_part(table):
     replicas = (hosted for node in table.regions.clusters[EAST].nodes for hosted in node.hosted_all())
     return any(fill.through and not fill.done for each in replicas for fill in each.partition.readers.fills.values())
+
+
+def is_filling(table):
+    nodes = table.regions.clusters[EAST].nodes
+    return any(any(each.node.feeds.loop.sent(hosted).values()) for each in nodes for hosted in each.hosted_all())
 
 
 def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
@@ -223,23 +228,24 @@ def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
             await table.split(left, kill=True)
         topology = table.regions.topology
         await table.regions.until(lambda: not topology(EAST).table_named(TABLE).global_indexes[0].backfilling)
-        await table.check_index()
+        await table.check_index(backfilled=True)
 
     run_splitting(story, EAST)
 
 
 def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     monkeypatch.setattr(regional_reads, "FILL_ITEMS", 1)
+    monkeypatch.setattr(backfill, "ROUND_ITEMS_MIN", 1)
 
     async def story(table):
         await table.create(indexed=False)
         await table.write(ITEMS)
         await table.regions.update_replica(EAST, "Create", WEST)
-        await table.regions.until(lambda: is_filling(table))
+        await table.regions.until(lambda: has_verified_a_part(table))
         with table.region_cut_off(WEST):
             left, _ = await table.split(*table.partitions(), kill=True)
             await table.split(left, kill=True)
-            assert is_filling(table)
+            assert has_verified_a_part(table)
         await table.regions.until(lambda: table.regions.states(EAST)[WEST] == "ACTIVE")
         assert await table.versions(WEST, ConsistentRead=True) == table.newest
 

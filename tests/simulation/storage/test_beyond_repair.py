@@ -17,10 +17,10 @@ from trizone.cluster.wire import admin_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.replication.effects import Effects
 from trizone.router.transactions.coordinator import finish
-from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
+from trizone.storagenode.replicas.health import WHOLE, Damage, HealthState, ReplicaHealth
 from trizone.storagenode.upkeep.repair import AGAIN_SECONDS_MAX
 
-HOPELESS = Damage("rows are lost", hidden=True, beyond_repair=True)
+HOPELESS = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.STORE]))
 KEYS = [{"id": {"S": str(number)}} for number in range(8)]
 
 
@@ -28,7 +28,7 @@ def damage_all(world, partition, damage):
     for node in world.cluster.nodes:
         for hosted in node.hosted_all():
             if hosted.partition_id == partition:
-                hosted.damage = damage
+                hosted.health = damage
 
 
 @pytest.mark.parametrize("any_replica", [False, True])
@@ -62,7 +62,7 @@ def test_a_commit_that_meets_damage_is_finished_after_a_late_repair():
         with patch("trizone.router.transactions.coordinator.finish", after_damage):
             reply = await world.client.call_once("TransactWriteItems", {"TransactItems": puts})
             await asyncio.sleep(900)  # the ledger's row expires
-        damage_all(world, partition, NO_DAMAGE)
+        damage_all(world, partition, WHOLE)
         assert await world.cluster.until(lambda: not marks_left(world.cluster), 30)
         scan = await world.client.call("Scan", {"TableName": TABLE, "ConsistentRead": True})
         assert (scan.body["Count"], reply.error) == (len(KEYS), "InternalServerError")
@@ -70,7 +70,7 @@ def test_a_commit_that_meets_damage_is_finished_after_a_late_repair():
     run(1, story, partitions=2, in_memory=True)
 
 
-@pytest.mark.parametrize("damage", [HOPELESS, Damage("a row fails its checksum")])
+@pytest.mark.parametrize("damage", [HOPELESS, ReplicaHealth(HealthState.REPAIRING, frozenset([Damage.ROW]))])
 def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
     async def story(world):
         await world.start()
@@ -78,7 +78,7 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
         await router.crash()
         world.cluster.start()
         assert await world.cluster.until(lambda: router.ready, 5)
-        replica(world, first).damage = damage
+        replica(world, first).health = damage
         world.node(first).hand_over_all()
         hosted = replica(world, first)
         assert await world.cluster.until(lambda: hosted.replica.leader not in (0, hosted.replica.replica), 5)
@@ -88,17 +88,16 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
     run(1, story, in_memory=True)
 
 
-@pytest.mark.parametrize("hidden", [False, True])
-def test_a_leader_whose_hand_overs_all_failed_tries_again(hidden):
+def test_a_leader_whose_hand_overs_all_failed_tries_again():
     async def story(world):
         await world.start()
         await world.write(20)
         node, hosted = world.node(leader(world)).node, replica(world, leader(world))
         with patch.object(type(hosted.replica.elections), "hand_over", lambda *_: Effects()):
-            node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=hidden, disowned=True)
+            node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
             await asyncio.sleep(20)
-            assert hosted.damage.beyond_repair
-        assert await world.cluster.until(lambda: not hosted.damage.reason, AGAIN_SECONDS_MAX, step=1)
+            assert hosted.health.state is HealthState.STRANDED
+        assert await world.cluster.until(lambda: not hosted.health.is_damaged, AGAIN_SECONDS_MAX, step=1)
         await world.settle()
         world.check()
         await world.check_items()
@@ -111,8 +110,10 @@ def test_an_eventual_read_finds_the_one_intact_follower(intact):
     async def story(world):
         await world.start()
         followers = [node.name for node in world.cluster.nodes if node.name != leader(world)]
-        damage_all(world, replica(world, "node-a").partition_id, Damage("a row fails its checksum"))
-        replica(world, followers[intact]).damage = NO_DAMAGE
+        damage_all(
+            world, replica(world, "node-a").partition_id, ReplicaHealth(HealthState.REPAIRING, frozenset([Damage.ROW]))
+        )
+        replica(world, followers[intact]).health = WHOLE
         assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": KEYS[0]})).error == ""
 
     run(1, story, in_memory=True)
@@ -126,7 +127,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
         repairs, hosted = world.node(leader(world)).node.upkeep.repairs, replica(world, leader(world))
         epoch = hosted.replica.epoch
         async with repairs._copier.bulk:
-            repairs.damaged(hosted, "rows are lost", hidden=True)
+            repairs.damaged(hosted, Damage.STORE, "rows are lost")
             assert await world.put(5)
             if is_elected:
                 await asyncio.sleep(5)
@@ -135,7 +136,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
             await asyncio.sleep(60)
             assert await world.put(5)
             assert hosted.replica.epoch == epoch + (3 if is_elected else 1)
-        assert await world.cluster.until(lambda: hosted.serving and not hosted.damage.reason, 60, step=1)
+        assert await world.cluster.until(lambda: hosted.serving and not hosted.health.is_damaged, 60, step=1)
         await world.check_items()
 
     run(1, story, in_memory=True)
@@ -150,7 +151,7 @@ def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
             await node.crash()
         for node in world.cluster.nodes[down:]:
             hosted = replica(world, node.name)
-            node.node.upkeep.repairs.damaged(hosted, "rows are lost", hidden=True, disowned=True)
+            node.node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
         await asyncio.sleep(90)
         epoch = hosted.replica.epoch
         await asyncio.sleep(30)
@@ -163,7 +164,7 @@ async def begin_long_repair(world, name):
     """The repair waits until the returned stack is closed."""
     repairs, stack = world.node(name).node.upkeep.repairs, AsyncExitStack()
     await stack.enter_async_context(repairs._copier.bulk)
-    repairs.damaged(replica(world, name), "rows are lost", hidden=True)
+    repairs.damaged(replica(world, name), Damage.STORE, "rows are lost")
     return stack
 
 

@@ -12,6 +12,7 @@ import pytest
 from tests.simulation.harness.replicas import damage_snapshots, follower, installed, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from trizone.storagenode.log.errors import LogBroken
+from trizone.storagenode.replicas.health import Damage
 
 BIG: dict[str, Any] = {"log_segment_bytes": 64 << 10, "log_bytes_max": 64 << 20, "snapshot_log_bytes": 64 << 20}
 """A log that keeps all that these tests write."""
@@ -98,7 +99,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         node = made.node(victim).node
         assert node is not None
         rot(made, victim, oldest + 1)
-        node.upkeep.repairs.damaged(replica(made, victim), "somebody says so", hidden=True)
+        node.upkeep.repairs.damaged(replica(made, victim), Damage.STORE, "somebody says so")
         assert await made.cluster.until(lambda: numbers(made, victim)[3] == 2 and installed(made, victim) == 1, 60.0)
         await made.write(20)
         await made.settle()

@@ -18,6 +18,7 @@ from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.router.http.messages import HttpRequest
 from trizone.storagenode.log.errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import RETRY_SECONDS, Installer
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
@@ -349,7 +350,7 @@ async def test_a_repair_waits_for_space(made, writes):
     await fill([victim])
     snapshots = files(victim, "snapshots")
     victim.process.call(
-        lambda: victim.node.upkeep.repairs.damaged(victim.hosted_all()[0], "a bit flipped", hidden=True)
+        lambda: victim.node.upkeep.repairs.damaged(victim.hosted_all()[0], Damage.STORE, "a bit flipped")
     )
     await asyncio.sleep(2)
     assert (victim.node.upkeep.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
@@ -420,7 +421,7 @@ async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
 
     async def after_a_repair(self, hosted, snapshot):
         if not repairs:
-            repairs.append(hosted.events.damaged(hosted, "a bit flipped", hidden=True))
+            repairs.append(hosted.events.damaged(hosted, Damage.STORE, "a bit flipped"))
             await asyncio.sleep(1)
         await install(self, hosted, snapshot)
 
@@ -453,19 +454,19 @@ def corrupt_log(member, hosted):
 
 
 def diverge(_, hosted):
-    hosted.events.damaged(hosted, "its sum differs", hidden=True, disowned=True)
+    hosted.events.damaged(hosted, Damage.DIVERGED, "its sum differs")
 
 
 def corrupt_store_and_snapshot(member, hosted):
     member.disk.flip_bit(snapshot_file(member, hosted), 0)
-    hosted.events.damaged(hosted, "a row is lost", hidden=True)
+    hosted.events.damaged(hosted, Damage.STORE, "a row is lost")
 
 
 def damage_store_and_fail_snapshot_reads(member, hosted):
     """The snapshot stays intact."""
     failing = ("read", snapshot_file(member, hosted))
     member.disk.fault = lambda *access: OSError(errno.EIO, "the disk fails") if access == failing else None
-    hosted.events.damaged(hosted, "a row is lost", hidden=True)
+    hosted.events.damaged(hosted, Damage.STORE, "a row is lost")
 
 
 def snapshot_file(member, hosted):
@@ -473,7 +474,7 @@ def snapshot_file(member, hosted):
     return f"data/snapshots/{snapshot.name}.data"
 
 
-async def damaged_with_room_for(made, snapshots, damage=damage_store_and_fail_snapshot_reads):
+async def damaged_with_room_for(made, snapshots, damage):
     """A node whose replicas need newer snapshots than their own, with space for so many. Also their snapshot files."""
     await made.write(400, keys=200)
     await made.rest()
@@ -499,22 +500,23 @@ async def damaged_with_room_for(made, snapshots, damage=damage_store_and_fail_sn
 
 @pytest.mark.parametrize("damage", [corrupt_log, damage_store_and_fail_snapshot_reads])
 @simulated()
-async def test_a_repair_keeps_its_snapshot_if_the_download_would_not_fit_without_it_either(made, damage):
-    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
+async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
+    member, (own,) = await damaged_with_room_for(made, 1.2, damage)
     assert not await made.cluster.until(lambda: not member.disk.exists(own), 20)
+    assert "disk space" in member.hosted_all()[0].health.obstacle
     await free(made)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
 @simulated()
-async def test_a_repair_that_needs_the_space_of_its_snapshot_succeeds_at_the_first_attempt(made):
-    member, _ = await damaged_with_room_for(made, 1.2)
+async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
+    member, _ = await damaged_with_room_for(made, 1.2, diverge)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, RETRY_SECONDS)
 
 
 @simulated(partitions=2)
 async def test_damaged_replicas_make_room_for_each_other(made):
-    member, _ = await damaged_with_room_for(made, 0.5)
+    member, _ = await damaged_with_room_for(made, 0.5, diverge)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
 
 
@@ -536,12 +538,12 @@ async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_s
     (hosted,) = member.hosted_all()
     installer, own = member.node.snapshots.installer, snapshot_file(member, hosted)
     offered = installer._folder.newest(hosted.partition_id, hosted.replica.replica).manifest
-    member.process.call(partial(hosted.events.damaged, hosted, "a row is lost", hidden=True))
+    member.process.call(partial(hosted.events.damaged, hosted, Damage.STORE, "a row is lost"))
     assert await made.cluster.until(installer._copier.bulk.locked, 1, step=0.0001)
-    assert hosted.damage.reason
+    assert hosted.health.is_damaged
     hosted.replica.snapshots.want_state(offered.position)
     download = await installer._begin(hosted, encode_manifest(offered), None)
     hosted.replica.snapshots.want_no_state()
-    assert not hosted.damage.reason
+    assert await made.cluster.until(lambda: not hosted.health.is_damaged, 1)
     assert member.disk.exists(own)
     assert download is None

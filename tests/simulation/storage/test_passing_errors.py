@@ -7,6 +7,7 @@ import errno
 
 from tests.simulation.harness.replicas import MANY, follower, replica
 from tests.simulation.harness.snapshot_cluster import run
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.storage import stop_files
 
 
@@ -28,7 +29,7 @@ def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
         await with_trimmed_logs(world)
         for node in world.cluster.nodes:
             hosted = replica(world, node.name)
-            node.node.upkeep.repairs.damaged(hosted, "its log is unreadable", hidden=True, disowned=True)
+            node.node.upkeep.repairs.damaged(hosted, Damage.LOG, "its log is unreadable")
         await asyncio.sleep(20)
         for node in world.cluster.nodes:
             await node.crash(power_lost=True)

@@ -16,6 +16,7 @@ from trizone.dynamo.keys import partition_hash
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.storagenode.replicas.applier import GATHER_SECONDS
 from trizone.storagenode.replicas.flusher import Flusher
+from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -189,7 +190,7 @@ def test_what_is_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> No
         loop = asyncio.get_running_loop()
 
         def hopeless() -> bool:
-            return all(replica(made, member.name).damage.beyond_repair for member in made.cluster.nodes)
+            return all(replica(made, member.name).health.state is HealthState.STRANDED for member in made.cluster.nodes)
 
         async def asked() -> None:
             while not hopeless():
@@ -254,7 +255,7 @@ def test_a_store_that_cannot_be_written_is_made_anew(whose: Callable[[SnapshotCl
             node = made.node(victim).node
             assert node is not None
             node.upkeep.repairs.repaired += 1
-            await made.cluster.until(lambda: not replica(made, victim).damage.reason, FOUND_SECONDS)
+            await made.cluster.until(lambda: not replica(made, victim).health.is_damaged, FOUND_SECONDS)
             await made.settle()
         made.check()
         await made.check_items()

@@ -16,6 +16,7 @@ from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
 from tests.support.tiers import tiered
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
@@ -177,7 +178,7 @@ def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged
         away = await restart_without_state(made)
         assert await made.cluster.until(lambda: len(failures) == 4, 60, step=1)
         hosted = replica(made, away)
-        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
         assert await made.cluster.until(lambda: installed(made, away), 10)
         await made.check_items()
 
@@ -205,7 +206,7 @@ def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeyp
         away = await restart_without_state(made)
         assert await made.cluster.until(lambda: requests, 5)
         hosted = replica(made, away)
-        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
         assert await made.cluster.until(lambda: installed(made, away), 30, step=0.5)
         await made.check_items()
 
@@ -261,7 +262,7 @@ def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatc
     real = Installer._restored
 
     async def damaged_meanwhile(installer, hosted, snapshot):
-        hosted.events.damaged(hosted, "a bit flipped", hidden=True)
+        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
         withhold_snapshots(monkeypatch, lambda _: True)
         return await real(installer, hosted, snapshot)
 
@@ -283,7 +284,7 @@ def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
         raise OSError(errno.ENOSPC, "no space")
 
     async def story(made: SnapshotCluster) -> None:
-        await damage_a_follower(made, disowned=True)
+        await damage_a_follower(made, fault=Damage.DIVERGED)
         assert await made.cluster.until(lambda: len(times) >= 4, 60, step=1)
         assert times[3] - times[2] == pytest.approx(5, abs=1)
 
@@ -291,12 +292,12 @@ def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
     run(5, story, expected_errors=("could not be kept", "a bit flipped"))
 
 
-async def damage_a_follower(made: SnapshotCluster, **how) -> str:
+async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
     await made.start()
     await made.write(MANY)
     await made.rest()
     hosted = replica(made, name := follower(made))
-    hosted.events.damaged(hosted, "a bit flipped", hidden=True, **how)
+    hosted.events.damaged(hosted, fault, "a bit flipped")
     return name
 
 

@@ -71,6 +71,10 @@ class MemoryStores:
 
     stage = restore
 
+    def structural_damage(self, _partition: int, _replica: int) -> str:
+        """There are no pages."""
+        return ""
+
     def clear_staged(self) -> None:
         """Nothing outlives a process."""
 

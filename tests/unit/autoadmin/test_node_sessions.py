@@ -24,4 +24,4 @@ def test_a_process_that_may_just_have_been_rolled_back_continues_no_older_copy()
 def trusted(version, resumes, age_s):
     control = SimpleNamespace(inherited=(1, 110), topology=SimpleNamespace(at=(1, 120)), now=[age_s, 0].pop)
     report = Report(catalog_epoch=1, catalog_version=version, resumes=resumes)
-    return NodeSessions(control, *[None] * 5)._trusted_copy(report)
+    return NodeSessions(control, *[None] * 6)._trusted_copy(report)

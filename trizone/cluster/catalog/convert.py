@@ -289,6 +289,7 @@ def vote_reply_to_wire(partition: int, message: VoteReply) -> replication_pb2.Vo
         granted=message.granted,
         pre=message.pre,
         lease_left_us=-int(-message.lease_left * _MICROSECONDS // 1),
+        doubtful=message.doubtful,
     )
 
 
@@ -301,6 +302,7 @@ def vote_reply_from_wire(message: replication_pb2.VoteReply) -> VoteReply:
         message.granted,
         message.pre,
         message.lease_left_us / _MICROSECONDS,
+        message.doubtful,
     )
 
 

@@ -99,6 +99,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         loads=reply.loads,
         archive=reply.archive,
         key_problem=reply.key_problem,
+        node_failures=reply.node_failures,
     ).SerializeToString()
 
 

@@ -303,8 +303,13 @@ class Executor:
                 if request.hops or request.pauses:
                     self.retries.refill(request.partition.id)
             # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
-            is_damaged = result == "failure" and reply.failure.message == BEYOND_REPAIR
+            is_damaged = result == "failure" and self._is_damage(reply.failure)
             self._finish(request, internal(BEYOND_REPAIR) if is_damaged else reply)
+
+    def _is_damage(self, failure: storage_pb2.Failure) -> bool:
+        if self.topology.enabled(Feature.ROLL_CALL):
+            return failure.damaged
+        return failure.message == BEYOND_REPAIR  # older nodes send only the text
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
         if refusal.HasField("split"):

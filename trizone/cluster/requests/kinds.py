@@ -76,7 +76,9 @@ BY_TYPE: Final[dict[type, Kind]] = {
     pb.Query: Kind("query", reads=True, reads_items=True, is_bulk=lambda query: query.unmetered),  # exports
     pb.TransactGet: Kind("transact_get", lambda read: [get.key for get in read.gets], reads=True, reads_items=True),
     pb.ReadStream: Kind("read_stream", reads=True, reads_items=True),
-    pb.Statistics: Kind("statistics", reads=True, is_bulk=lambda read: bool(read.archive.items_from)),  # snapshots
+    pb.Statistics: Kind(
+        "statistics", reads=True, is_bulk=lambda read: bool(read.archive.items_from or read.archive.verify)
+    ),
     pb.Put: _PUT,
     PlainPut: _PUT,
     pb.Update: Kind("update", _key, writes_items=True, one_item=True, gathers=_always),

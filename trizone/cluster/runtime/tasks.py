@@ -62,6 +62,11 @@ class Tasks:
 
         return self.restarting(name, repeat)
 
+    def fail(self, error: BaseException) -> None:
+        """Act as if an essential task had raised this error."""
+        self.error = self.error or error
+        self.cancel()
+
     def cancel(self) -> None:
         """Cancel all tasks, and those that are started later."""
         if not self._cancelled.is_set():
@@ -88,8 +93,7 @@ class Tasks:
             return
         if not isinstance(error, TooOldError):  # the process says that in one sentence
             _log.error("an essential task failed, so the service stops: %r", error)  # `wait` has the traceback
-        self.error = self.error or error
-        self.cancel()
+        self.fail(error)
 
 
 async def _until_it_returns(name: str, work: Callable[[], Awaitable[None]]) -> None:

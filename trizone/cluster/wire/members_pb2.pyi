@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Frame(_message.Message):
-    __slots__ = ("cluster_id", "group", "from_replica", "to_replica", "append", "vote_request", "hand_over", "beat", "snapshot", "supported_level")
+    __slots__ = ("cluster_id", "group", "from_replica", "to_replica", "append", "vote_request", "hand_over", "beat", "snapshot", "supported_level", "stamp")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -20,6 +20,7 @@ class Frame(_message.Message):
     BEAT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     group: str
     from_replica: int
@@ -30,10 +31,11 @@ class Frame(_message.Message):
     beat: _replication_pb2.Beat
     snapshot: SnapshotRequest
     supported_level: int
-    def __init__(self, cluster_id: _Optional[str] = ..., group: _Optional[str] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., append: _Optional[_Union[Append, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., hand_over: _Optional[_Union[_replication_pb2.HandOver, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.Beat, _Mapping]] = ..., snapshot: _Optional[_Union[SnapshotRequest, _Mapping]] = ..., supported_level: _Optional[int] = ...) -> None: ...
+    stamp: bytes
+    def __init__(self, cluster_id: _Optional[str] = ..., group: _Optional[str] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., append: _Optional[_Union[Append, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., hand_over: _Optional[_Union[_replication_pb2.HandOver, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.Beat, _Mapping]] = ..., snapshot: _Optional[_Union[SnapshotRequest, _Mapping]] = ..., supported_level: _Optional[int] = ..., stamp: _Optional[bytes] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("group", "replica", "epoch", "membership", "appended", "vote", "beat", "snapshot", "supported_level", "required_level")
+    __slots__ = ("group", "replica", "epoch", "membership", "appended", "vote", "beat", "snapshot", "supported_level", "required_level", "stamp")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +46,7 @@ class Reply(_message.Message):
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REQUIRED_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
     group: str
     replica: int
     epoch: int
@@ -54,7 +57,8 @@ class Reply(_message.Message):
     snapshot: Snapshot
     supported_level: int
     required_level: int
-    def __init__(self, group: _Optional[str] = ..., replica: _Optional[int] = ..., epoch: _Optional[int] = ..., membership: _Optional[bytes] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.BeatReply, _Mapping]] = ..., snapshot: _Optional[_Union[Snapshot, _Mapping]] = ..., supported_level: _Optional[int] = ..., required_level: _Optional[int] = ...) -> None: ...
+    stamp: bytes
+    def __init__(self, group: _Optional[str] = ..., replica: _Optional[int] = ..., epoch: _Optional[int] = ..., membership: _Optional[bytes] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.BeatReply, _Mapping]] = ..., snapshot: _Optional[_Union[Snapshot, _Mapping]] = ..., supported_level: _Optional[int] = ..., required_level: _Optional[int] = ..., stamp: _Optional[bytes] = ...) -> None: ...
 
 class Entry(_message.Message):
     __slots__ = ("epoch", "position", "payload", "kind")

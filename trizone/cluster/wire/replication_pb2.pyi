@@ -8,30 +8,34 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PeerFrame(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "appends", "appended", "votes", "beat", "beat_reply")
+    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
     FROM_INCARNATION_FIELD_NUMBER: _ClassVar[int]
     TO_INCARNATION_FIELD_NUMBER: _ClassVar[int]
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
+    STAMP_FIELD_NUMBER: _ClassVar[int]
     APPENDS_FIELD_NUMBER: _ClassVar[int]
     APPENDED_FIELD_NUMBER: _ClassVar[int]
     VOTES_FIELD_NUMBER: _ClassVar[int]
     BEAT_FIELD_NUMBER: _ClassVar[int]
     BEAT_REPLY_FIELD_NUMBER: _ClassVar[int]
+    ROLL_CALL_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
     to_node: int
     from_incarnation: int
     to_incarnation: int
     short_of_space: bool
+    stamp: bytes
     appends: AppendBatch
     appended: AppendBatchReply
     votes: Votes
     beat: Beat
     beat_reply: BeatReply
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ...) -> None: ...
+    roll_call: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: bool = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: bool = ...) -> None: ...
 
 class AppendBatch(_message.Message):
     __slots__ = ("sequence", "appends")
@@ -198,7 +202,7 @@ class VoteRequest(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: bool = ..., ordered: bool = ...) -> None: ...
 
 class VoteReply(_message.Message):
-    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us")
+    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us", "doubtful")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
     TO_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -206,6 +210,7 @@ class VoteReply(_message.Message):
     GRANTED_FIELD_NUMBER: _ClassVar[int]
     PRE_FIELD_NUMBER: _ClassVar[int]
     LEASE_LEFT_US_FIELD_NUMBER: _ClassVar[int]
+    DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
     partition: int
     from_replica: int
     to_replica: int
@@ -213,7 +218,8 @@ class VoteReply(_message.Message):
     granted: bool
     pre: bool
     lease_left_us: int
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: bool = ..., pre: bool = ..., lease_left_us: _Optional[int] = ...) -> None: ...
+    doubtful: bool
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: bool = ..., pre: bool = ..., lease_left_us: _Optional[int] = ..., doubtful: bool = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch")

@@ -191,7 +191,7 @@ class Delete(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., return_old: bool = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader", "admitted", "unmetered", "search")
+    __slots__ = ("start", "end", "reverse", "after", "limit", "max_bytes", "consistent", "filter", "values", "projection", "count_only", "index", "fetch", "from_leader", "admitted", "unmetered", "search", "scan", "is_recheck")
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
@@ -209,6 +209,8 @@ class Query(_message.Message):
     ADMITTED_FIELD_NUMBER: _ClassVar[int]
     UNMETERED_FIELD_NUMBER: _ClassVar[int]
     SEARCH_FIELD_NUMBER: _ClassVar[int]
+    SCAN_FIELD_NUMBER: _ClassVar[int]
+    IS_RECHECK_FIELD_NUMBER: _ClassVar[int]
     start: bytes
     end: bytes
     reverse: bool
@@ -226,7 +228,9 @@ class Query(_message.Message):
     admitted: bool
     unmetered: bool
     search: Search
-    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ..., search: _Optional[_Union[Search, _Mapping]] = ...) -> None: ...
+    scan: int
+    is_recheck: bool
+    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., consistent: bool = ..., filter: _Optional[bytes] = ..., values: _Optional[bytes] = ..., projection: _Optional[bytes] = ..., count_only: bool = ..., index: _Optional[int] = ..., fetch: bool = ..., from_leader: bool = ..., admitted: bool = ..., unmetered: bool = ..., search: _Optional[_Union[Search, _Mapping]] = ..., scan: _Optional[int] = ..., is_recheck: bool = ...) -> None: ...
 
 class Search(_message.Message):
     __slots__ = ("vector", "filters", "after")
@@ -270,7 +274,7 @@ class Statistics(_message.Message):
     def __init__(self, index_wait: _Optional[_Union[IndexWait, _Mapping]] = ..., reader: _Optional[bytes] = ..., archive: _Optional[_Union[ArchiveRead, _Mapping]] = ..., current: bool = ...) -> None: ...
 
 class ArchiveRead(_message.Message):
-    __slots__ = ("items_from", "changes", "after", "epoch", "confirmed", "mark", "mark_crc")
+    __slots__ = ("items_from", "changes", "after", "epoch", "confirmed", "mark", "mark_crc", "verify")
     ITEMS_FROM_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
@@ -278,6 +282,7 @@ class ArchiveRead(_message.Message):
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
     MARK_CRC_FIELD_NUMBER: _ClassVar[int]
+    VERIFY_FIELD_NUMBER: _ClassVar[int]
     items_from: bytes
     changes: bool
     after: int
@@ -285,10 +290,11 @@ class ArchiveRead(_message.Message):
     confirmed: int
     mark: int
     mark_crc: int
-    def __init__(self, items_from: _Optional[bytes] = ..., changes: bool = ..., after: _Optional[int] = ..., epoch: _Optional[int] = ..., confirmed: _Optional[int] = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ...) -> None: ...
+    verify: bool
+    def __init__(self, items_from: _Optional[bytes] = ..., changes: bool = ..., after: _Optional[int] = ..., epoch: _Optional[int] = ..., confirmed: _Optional[int] = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ..., verify: bool = ...) -> None: ...
 
 class ArchiveRows(_message.Message):
-    __slots__ = ("rows", "crc", "more", "last_key", "position", "epoch", "sealed_at", "gap", "mark", "mark_crc", "diverged", "busy")
+    __slots__ = ("rows", "crc", "more", "last_key", "position", "epoch", "sealed_at", "gap", "mark", "mark_crc", "diverged", "busy", "verifying")
     ROWS_FIELD_NUMBER: _ClassVar[int]
     CRC_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -301,6 +307,7 @@ class ArchiveRows(_message.Message):
     MARK_CRC_FIELD_NUMBER: _ClassVar[int]
     DIVERGED_FIELD_NUMBER: _ClassVar[int]
     BUSY_FIELD_NUMBER: _ClassVar[int]
+    VERIFYING_FIELD_NUMBER: _ClassVar[int]
     rows: bytes
     crc: int
     more: bool
@@ -313,7 +320,8 @@ class ArchiveRows(_message.Message):
     mark_crc: int
     diverged: bool
     busy: bool
-    def __init__(self, rows: _Optional[bytes] = ..., crc: _Optional[int] = ..., more: bool = ..., last_key: _Optional[bytes] = ..., position: _Optional[int] = ..., epoch: _Optional[int] = ..., sealed_at: _Optional[int] = ..., gap: bool = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ..., diverged: bool = ..., busy: bool = ...) -> None: ...
+    verifying: bool
+    def __init__(self, rows: _Optional[bytes] = ..., crc: _Optional[int] = ..., more: bool = ..., last_key: _Optional[bytes] = ..., position: _Optional[int] = ..., epoch: _Optional[int] = ..., sealed_at: _Optional[int] = ..., gap: bool = ..., mark: _Optional[int] = ..., mark_crc: _Optional[int] = ..., diverged: bool = ..., busy: bool = ..., verifying: bool = ...) -> None: ...
 
 class IndexWait(_message.Message):
     __slots__ = ("index_table", "position", "wait_ms")
@@ -722,7 +730,7 @@ class RangeReply(_message.Message):
     def __init__(self, rows: _Optional[_Iterable[_Union[RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ...) -> None: ...
 
 class QueryReply(_message.Message):
-    __slots__ = ("items", "count", "scanned_count", "size", "last_key", "last_key_attributes", "fetched_units", "hits")
+    __slots__ = ("items", "count", "scanned_count", "size", "last_key", "last_key_attributes", "fetched_units", "hits", "verifying", "damaged")
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     SCANNED_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -731,6 +739,8 @@ class QueryReply(_message.Message):
     LAST_KEY_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     FETCHED_UNITS_FIELD_NUMBER: _ClassVar[int]
     HITS_FIELD_NUMBER: _ClassVar[int]
+    VERIFYING_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
     items: bytes
     count: int
     scanned_count: int
@@ -739,21 +749,25 @@ class QueryReply(_message.Message):
     last_key_attributes: bytes
     fetched_units: int
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
-    def __init__(self, items: _Optional[bytes] = ..., count: _Optional[int] = ..., scanned_count: _Optional[int] = ..., size: _Optional[int] = ..., last_key: _Optional[bytes] = ..., last_key_attributes: _Optional[bytes] = ..., fetched_units: _Optional[int] = ..., hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ...) -> None: ...
+    verifying: bool
+    damaged: bool
+    def __init__(self, items: _Optional[bytes] = ..., count: _Optional[int] = ..., scanned_count: _Optional[int] = ..., size: _Optional[int] = ..., last_key: _Optional[bytes] = ..., last_key_attributes: _Optional[bytes] = ..., fetched_units: _Optional[int] = ..., hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., verifying: bool = ..., damaged: bool = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("type", "message", "item", "size", "throttle")
+    __slots__ = ("type", "message", "item", "size", "throttle", "damaged")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ITEM_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     THROTTLE_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
     type: str
     message: str
     item: bytes
     size: int
     throttle: bytes
-    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ...) -> None: ...
+    damaged: bool
+    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ..., damaged: bool = ...) -> None: ...
 
 class StatisticsReply(_message.Message):
     __slots__ = ("items", "size", "local_indexes", "index_lacks", "reader_position", "archive")

@@ -86,6 +86,8 @@ class JournalStore:
         rows: list[Any] = await self._rows.page(self._name(first), self._name(last), max_bytes)
         if not rows or rows[0]["name"]["S"] != self._name(first):
             raise _deposed()
+        if rows[-1]["name"]["S"] != self._name(first + len(rows) - 1):
+            raise unavailable("A damaged store hides an entry of the journal")
         return [
             Entry(int(row["epoch"]["N"]), position, b64decode(row["payload"]["B"]), int(row["kind"]["N"]))
             for position, row in enumerate(rows, first)

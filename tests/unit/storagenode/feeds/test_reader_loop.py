@@ -98,9 +98,9 @@ def test_a_damaged_change_row_is_reported_for_repair_and_not_skipped(loop, leade
     first, _ = change(leader), change(leader)
     key = layout.change_key(first)
     leader.store.write(WriteBatch(leader.store.applied(), rows={key: leader.store.row(key)[:-1] + b"?"}))
-    leader.events = Mock()
+    leader.found_damage = Mock()
     loop.advance(leader)
-    assert leader.events.damaged.call_count == 1
+    assert leader.found_damage.call_count == 1
     assert loop.feed(leader, NAME).positions == []
 
 

@@ -12,7 +12,7 @@ from trizone.cluster.requests.groups import replies_to_group
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.dynamo.item import item_size
-from trizone.storagenode.replicas.damage import Damage
+from trizone.storagenode.replicas.health import Damage, HealthState, ReplicaHealth
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.serving.dispatch import Dispatcher
 from trizone.storagenode.serving.writes import WriteHandler
@@ -25,8 +25,8 @@ class Node:
 
     def __init__(self):
         self.leader, self.replies, self._waiting = leader_with_an_item(), [], []
-        damage = Damage("a row fails its checksum", beyond_repair=True)
-        self.hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, damage=damage, partition=self.leader.partition)
+        damage = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.ROW]))
+        self.hosted = Mock(table_id=0, keys=ALL_KEYS, held=None, health=damage, partition=self.leader.partition)
         self.hosted.answers, self.hosted.payloads, self.hosted.propose_gathered = PendingAnswers(), [], self._propose
         self.hosted.replica.leader = self.hosted.replica.replica
         self.hosted.not_serving.return_value = REFUSED
@@ -138,6 +138,6 @@ def test_the_later_parts_of_a_batch_do_not_wait_for_each_other_and_are_refused_o
 def test_a_store_that_breaks_between_the_parts_fails_each_write_that_is_left(is_group):
     node, items = Node(), [item("b", n) for n in range(4)]
     node.leader.put(items[1], operation_id=101)
-    broken = Mock(refuses=True, beyond_repair=True)
-    replies = node.serve(puts(items, is_group=is_group), lambda: node.hosted.configure_mock(damage=broken))
+    broken = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.STORE]))
+    replies = node.serve(puts(items, is_group=is_group), lambda: node.hosted.configure_mock(health=broken))
     assert [each.HasField("failure") for each in results(replies, is_group=is_group)] == [0, 1, 1, 1]

@@ -23,8 +23,8 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.replicas.directory import ReplicaDirectory
+from trizone.storagenode.replicas.health import WHOLE, ReplicaHealth
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.copier import has_state
 from trizone.storagenode.snapshots.snapshots import Snapshots
@@ -51,7 +51,7 @@ class FakeReplica:
     log_only: bool = False
 
 
-@dataclass
+@dataclass(eq=False)
 class FakeHosted:
     """A replica on a node."""
 
@@ -59,7 +59,8 @@ class FakeHosted:
     partition_id: int = PARTITION
     dropped: bool = False
     fetching: bool = False
-    damage: Damage = NO_DAMAGE
+    serving: bool = False
+    health: ReplicaHealth = WHOLE
     nodes: dict[int, int] = field(default_factory=lambda: {LEADER: SOURCE_NODE, REPLICA: NODE})
 
 

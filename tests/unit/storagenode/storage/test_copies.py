@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.storagenode.storage.store import (

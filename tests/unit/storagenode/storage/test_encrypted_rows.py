@@ -9,6 +9,7 @@ from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.wire.storage_pb2 import Query
 from trizone.dynamo import codec
+from trizone.dynamo.change import encode_change
 from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys, encode_table
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
@@ -45,7 +46,7 @@ def batch(*, encrypts):
         Applied(1),
         items={b"a": item(b"a"), b"b": item(b"b")},
         index_entries={entry: item(entry)},
-        changes=[(1, 0, SECRET)],
+        changes=[(1, 0, encode_change(b"a", b"", item(b"a"), 0))],
         rows={layout.pending_key(b"a"): layout.checked(SECRET), layout.token_key(b"t"): layout.checked(SECRET)},
         encrypts=encrypts,
     )
@@ -71,7 +72,7 @@ def overwrite(store, key, value):
 
 
 def stored(store, key):
-    return store._rows[key] if isinstance(store, MemoryStore) else store._environment.get(key)
+    return store._rows[key] if isinstance(store, MemoryStore) else store._environment.get(key, store._verify)
 
 
 @pytest.mark.parametrize("encrypts", [True, False])

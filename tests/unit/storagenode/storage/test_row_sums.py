@@ -153,7 +153,11 @@ OF_ANOTHER: bytes = layout.encode_sum(0, 99)
 
 
 @pytest.mark.parametrize(
-    "age", [lambda writing: writing.delete(layout.SUM_KEY), lambda writing: writing.put(layout.SUM_KEY, OF_ANOTHER)]
+    "age",
+    [
+        lambda writing: writing.delete(layout.SUM_KEY) and writing.delete(layout.TALLIED_KEY),
+        lambda writing: writing.put(layout.SUM_KEY, OF_ANOTHER),
+    ],
 )
 def test_a_store_of_an_older_release_is_summed_when_it_is_opened(
     folder: Path, tmp_path: Path, age: Callable[[lmdb.Transaction], object]

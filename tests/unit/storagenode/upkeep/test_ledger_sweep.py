@@ -12,7 +12,6 @@ from tests.support.samples.transactions import finish, identity, prepare, put
 from trizone.cluster import ledger
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable
-from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.upkeep.ledger_sweep import SLICE_ROWS, LedgerSweep
 
@@ -26,9 +25,7 @@ class Node:
     def __init__(self, *, confirms=True):
         self.store, self.leader = MemoryStore(), Leader()
         self.ledger = LedgerPartition(self.store)
-        self.participant = SimpleNamespace(
-            damage=NO_DAMAGE, owns_keys=True, holds_lease=lambda: True, partition=self.leader.partition
-        )
+        self.participant = SimpleNamespace(owns_keys=True, holds_lease=lambda: True, partition=self.leader.partition)
         self.topology = SimpleNamespace(
             internal_table=lambda _: ledger.ledger_table(0.0),
             partition_for=lambda *_: SimpleNamespace(id=PARTICIPANT),
@@ -86,7 +83,6 @@ DOUBTS = {
     "commit in flight": lambda node: (node.mark(), node.leader.decide(finish("ours", ("a", 2), commit=True))),
     "no lease": lambda node: setattr(node.participant, "holds_lease", lambda: False),
     "follower or sealed": lambda node: setattr(node.participant, "owns_keys", False),
-    "damaged": lambda node: setattr(node.participant, "damage", Damage("a wrong sum", hidden=True)),
     "on another node": lambda node: setattr(node, "participant", None),
 }
 

@@ -18,7 +18,7 @@ def test_a_long_replay_keeps_no_other_replica_waiting():
 
     parts.replicas = [MagicMock(partition=MagicMock(LockedMachine, deferred_bytes=0), dropped=False) for _ in range(3)]
     for hosted in parts.replicas:
-        hosted.store.keys.missing = hosted.damage.hidden = False
+        hosted.store.keys.missing = hosted.health.hides_rows = False
         hosted.replica.leader = 0
         hosted.partition.replay_some.side_effect = long_step
     locking = Locking(parts, MagicMock())
@@ -29,7 +29,7 @@ def test_a_long_replay_keeps_no_other_replica_waiting():
 async def test_the_start_and_the_end_of_a_fetch_are_reported():
     parts = MagicMock(settings=MagicMock(log_bytes_max=100, log_segment_bytes=10))
     hosted = MagicMock(partition=MagicMock(LockedMachine, applied=MagicMock(size=0)))
-    hosted.replica.wanted_snapshot = hosted.store.keys.record = hosted.damage.reason = None
+    hosted.replica.wanted_snapshot = hosted.store.keys.record = hosted.health.is_damaged = None
     locking = Locking(parts, AsyncMock())
     for size in (200, 300):
         hosted.partition.deferred_bytes = size

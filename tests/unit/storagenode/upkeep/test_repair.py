@@ -12,23 +12,26 @@ from unittest.mock import patch
 import pytest
 
 from trizone.storagenode.log.errors import LogUnreadable
-from trizone.storagenode.replicas.damage import NO_DAMAGE, Damage
+from trizone.storagenode.replicas.health import WHOLE, Damage, ReplicaHealth, step
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.upkeep.repair import Repairs
 
 PARTITION, REPLICA = 7, 901
 
 
-@dataclass
+@dataclass(eq=False)
 class FakeHosted:
     """A damaged replica that cannot be made anew of what its node has."""
 
-    damage: Damage = NO_DAMAGE
+    health: ReplicaHealth = WHOLE
     dropped: bool = False
     partition_id: int = PARTITION
     replica: Any = field(default_factory=lambda: SimpleNamespace(replica=REPLICA, role="follower", leader=902))
     nodes: dict[int, int] = field(default_factory=lambda: {REPLICA: 1, 902: 2, 903: 3})
     touch: Any = field(default=lambda: None)
+
+    def change_health(self, event):
+        self.health = step(self.health, event)
 
 
 def repairs_of(node: Any, disk: Any) -> Repairs:
@@ -71,6 +74,9 @@ class Node:
         self._step(len(self.asked))
         return True
 
+    def lacks_space(self, _):
+        return False
+
     async def sleep(self, _: float) -> None:
         """The third try would not come."""
         self._step(3)
@@ -78,7 +84,7 @@ class Node:
     async def repair(self) -> None:
         """Find the replica damaged, and run what follows."""
         repairs = repairs_of(self, self)
-        repairs.damaged(cast(HostedReplica, self.hosted), "rows are lost", hidden=True, disowned=True)
+        repairs.damaged(cast(HostedReplica, self.hosted), Damage.DIVERGED, "rows are lost")
         await self.finish()
 
     async def finish(self) -> None:
@@ -99,7 +105,7 @@ async def test_a_replica_may_be_dropped_while_its_repair_waits_for_its_turn() ->
     node = Node(at=9)
     node.hosted.replica.lacks_state, node.hosted.replica.first_position = False, 1
     node.all = lambda *_: [SimpleNamespace(is_installed=bool)]
-    repairs_of(node, node).damaged(node.hosted, "rows are lost", hidden=True)
+    repairs_of(node, node).damaged(node.hosted, Damage.STORE, "rows are lost")
     turn = asyncio.sleep(0)
     async with node.bulk:
         repair = asyncio.create_task(node.finish())
@@ -119,7 +125,7 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
         hosted.replica.first_position = 42
 
     async def mend(_: HostedReplica, source: int) -> bool:
-        hosted.damage = NO_DAMAGE
+        hosted.health = WHOLE
         done.append(f"mended from {source}")
         return True
 
@@ -131,7 +137,7 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used() -
         mend=mend,
         run=node.run,
     )
-    repairs_of(node, fakes).damaged(cast(HostedReplica, hosted), "rows are lost", hidden=True)
+    repairs_of(node, fakes).damaged(cast(HostedReplica, hosted), Damage.STORE, "rows are lost")
     await node.finish()
     assert done == ["discarded", "mended from 902"]
 
@@ -147,7 +153,7 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(fails: int, a
 
     def state_restored() -> None:
         done.append("restored")
-        hosted.damage = NO_DAMAGE
+        hosted.health = WHOLE
 
     hosted.state_restored = state_restored
     unreadable = LogUnreadable(3, 0, "the disk fails")

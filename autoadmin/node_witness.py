@@ -1,0 +1,42 @@
+"""Auto-admin as a witness in the storage nodes' roll call. It also keeps the reasons for which nodes have stopped."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.autoadmin.consensus.member import AdminMember
+from trizone.autoadmin.executor import Control
+from trizone.cluster.wire import node_pb2
+
+FAILURE_CHARACTERS_MAX: Final = 2000
+
+
+class NodeWitness:
+    """Every member answers, with what it has heard while it led. The reasons are only in memory."""
+
+    def __init__(self, control: Control, member: AdminMember) -> None:
+        self._control = control
+        self._member = member
+        self._failures: dict[int, str] = {}
+
+    @property
+    def failures(self) -> dict[str, str]:
+        """Why nodes of the catalog have stopped, by name."""
+        nodes = self._control.topology.nodes
+        return {nodes[node].name: failure for node, failure in self._failures.items() if node in nodes}
+
+    def heard(self, report: node_pb2.Report) -> None:
+        """Take the count of flushes from a report."""
+        if self._member.witness.roll_call.hear(report.node.node, report.stamp):
+            self._failures.pop(report.node.node, None)
+
+    async def answer(self, message: bytes) -> bytes:
+        """Admin/RollCall."""
+        request, nodes = node_pb2.RollCall.FromString(message), self._control.topology.nodes
+        if request.cluster_id != self._member.cluster_id:
+            return b""
+        self._failures = {node: why for node, why in self._failures.items() if node in nodes and node != request.node}
+        if request.failure:
+            named = (place.id for place in nodes.values() if place.name == request.name)
+            self._failures |= dict.fromkeys(named, request.failure[:FAILURE_CHARACTERS_MAX])
+        return node_pb2.RollCall(stamp=self._member.witness.roll_call.stamp(request.node)).SerializeToString()

@@ -1,0 +1,57 @@
+"""Runs a reader's backfill so that a damaged store cannot leave items out of it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.storagenode.feeds.feed import Feed
+from trizone.storagenode.state.changes.readers import Fill
+from trizone.storagenode.state.commands.indexes import TouchCommand, decode_touch, encode_touch
+from trizone.storagenode.storage.integrity.verification import Verification
+
+ROUNDS: Final = 3
+"""Each round costs a walk over the whole store, and a new leader repeats the unfinished one."""
+ROUND_ITEMS_MIN = 1024
+
+
+class Backfill:
+    """One term's part of a backfill. It sends items in rounds, and verifies the store after each.
+
+    The log records only verified progress, so the next leader sends again whatever this one may have missed.
+    """
+
+    def __init__(self, feed: Feed, fill: Fill) -> None:
+        self.through = fill.through
+        """The last key that was sent."""
+        self._feed = feed
+        self._items = 0
+        self._round_end: TouchCommand | None = None
+        self._verification: Verification | None = None
+
+    @property
+    def is_verifying(self) -> bool:
+        """Whether `step` has more to do without any event."""
+        return self._verification is not None
+
+    def step(self, fill: Fill) -> bytes | None:
+        """The next TOUCH entry, if one is due. The previous one is applied. Raises CorruptItem, StoreBroken."""
+        if self._round_end is None:
+            if (entry := self._feed.fill_step(fill._replace(through=self.through))) is None:
+                return None
+            touch = decode_touch(entry)
+            self.through, self._items = touch.through, self._items + len(touch.keys)
+            if touch.done or self._items >= max(ROUND_ITEMS_MIN, self._feed.hosted.partition.applied.items / ROUNDS):
+                self._round_end = touch
+            if touch.keys:
+                return encode_touch(touch.index, touch.keys, fill.through, done=False)
+        return self._end_round(fill)
+
+    def _end_round(self, fill: Fill) -> bytes | None:
+        """Entries name only keys, so the store is read until the destination has confirmed them."""
+        if self._round_end is None or self._feed.confirmed < fill.position:
+            return None
+        self._verification = self._verification or Verification(self._feed.hosted.store)
+        if not self._verification.step():
+            return None
+        last, self._round_end, self._verification, self._items = self._round_end, None, None, 0
+        return encode_touch(last.index, (), last.through, done=last.done)

@@ -1,0 +1,166 @@
+"""The state machine of a replica's health. Pure.
+
+    whole ──Found──► repairing ──Rebuilt──► replaying ──Reached──► whole
+                         │                      ▲
+                      NoSource                  │
+                         └───► stranded ──Rebuilt
+
+Health concerns the store. A replica logs and votes in every state, because its log decides that.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final, NamedTuple, TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+
+class HealthState(StrEnum):
+    """The values are stored, and shown to operators."""
+
+    WHOLE = "whole"
+    REPAIRING = "repairing"
+    REPLAYING = "replaying"
+    """The store is intact, but lacks entries that the replica may have applied before."""
+    STRANDED = "stranded"
+    """No source for a repair is intact. The search goes on."""
+
+
+class Damage(StrEnum):
+    """What is known to be damaged. The values are stored."""
+
+    ROW = "row"
+    """Some rows fail their checksums. The others are right."""
+    STORE = "store"
+    """Any row may be wrong or missing."""
+    DIVERGED = "diverged"
+    """The store is wrong, and so may be the snapshot that was taken of it."""
+    SNAPSHOT = "snapshot"
+    """The replica's snapshot is damaged or missing."""
+    LOG = "log"
+    """Committed entries fail their checksum."""
+    LOG_READ = "log read"
+    """The disk fails to read committed entries. The replica recovers if the disk does."""
+
+
+LOG_FAULTS: Final = frozenset((Damage.LOG, Damage.LOG_READ))
+_SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.SNAPSHOT))
+_WHOLE: Final = HealthState.WHOLE
+
+
+class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`reason` describes the first fault, and `obstacle` what the repair waits for."""
+
+    state: HealthState = HealthState.WHOLE
+    faults: frozenset[Damage] = frozenset()
+    reason: str = ""
+    obstacle: str = ""
+    covers: int = 0
+    """The position that a peer's snapshot must cover, because the local log is damaged there."""
+    replay_to: tuple[int, int] = (0, 0)
+    """The epoch and position at which replaying ends. A later epoch ends it too, as it may replace that entry."""
+
+    @property
+    def serves(self) -> bool:
+        """Whether requests and feeds may read the store. If no replica has some rows, the others are served."""
+        return self.state is _WHOLE or (self.state is HealthState.STRANDED and not self.hides_rows)
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether the store awaits its replacement."""
+        return bool(self.faults)
+
+    @property
+    def hides_rows(self) -> bool:
+        """Whether even rows that pass their checksums may be wrong or missing."""
+        return not self.faults <= _SPARE_OTHER_ROWS
+
+    @property
+    def trusts_own_files(self) -> bool:
+        """Whether a repair may use the replica's own snapshot and log."""
+        return Damage.DIVERGED not in self.faults and self.faults.isdisjoint(LOG_FAULTS)
+
+    @property
+    def snapshot_is_useless(self) -> bool:
+        """Whether the snapshot may go before its replacement is verified."""
+        return Damage.SNAPSHOT in self.faults or Damage.DIVERGED in self.faults
+
+    @property
+    def may_take_snapshots(self) -> bool:
+        """A stranded replica has no better copy to lose, and would otherwise keep its node's log from being trimmed."""
+        return not self.faults or (self.state is HealthState.STRANDED and self.snapshot_is_useless)
+
+
+WHOLE: Final = ReplicaHealth()
+
+
+class Found(NamedTuple):
+    """Damage was found."""
+
+    fault: Damage
+    reason: str
+    covers: int = 0
+
+
+class Blocked(NamedTuple):
+    """An attempt at a repair must be repeated later."""
+
+    obstacle: str
+
+
+class NoSource(NamedTuple):
+    """Every source was tried, and none is intact."""
+
+
+class Rebuilt(NamedTuple):
+    """A verified store is in place. The log is committed up to this entry."""
+
+    epoch: int
+    position: int
+
+
+class Reached(NamedTuple):
+    """The store has applied this entry."""
+
+    epoch: int
+    position: int
+
+
+Event: TypeAlias = Found | Blocked | NoSource | Rebuilt | Reached
+
+
+def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
+    """The health after an event. An event that does not apply to the state changes nothing."""
+    match event:
+        case Found(fault, reason, covers) if health.is_damaged or fault is not Damage.SNAPSHOT:
+            return replace(
+                health,
+                state=health.state if health.is_damaged else HealthState.REPAIRING,
+                faults=health.faults | {fault},
+                reason=health.reason or reason,
+                covers=max(health.covers, covers),
+            )
+        case Blocked(obstacle) if health.is_damaged:
+            return replace(health, obstacle=obstacle)
+        case NoSource() if health.is_damaged:
+            return replace(health, state=HealthState.STRANDED, obstacle="")
+        case Rebuilt(epoch, position) if health.is_damaged:
+            return ReplicaHealth(HealthState.REPLAYING, replay_to=max(health.replay_to, (epoch, position)))
+        case Reached(epoch, position) if (
+            health.state is HealthState.REPLAYING and (epoch, position) >= health.replay_to
+        ):
+            return WHOLE
+    return health
+
+
+def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> ReplicaHealth:
+    """The health with which a replica starts. `replay_to` is the end of its log, if the store was lost.
+
+    The start has read the log again, so its faults are forgotten.
+    """
+    target = max(saved.replay_to, replay_to or (0, 0))
+    if faults := saved.faults - LOG_FAULTS:
+        return ReplicaHealth(saved.state, faults, saved.reason, replay_to=target)
+    return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE

@@ -1,0 +1,64 @@
+"""A node's part in the roll call: it asks its witnesses after a start, and stops if it has forgotten something."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import Final
+
+from trizone.cluster.flush_counts import Witness
+from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.settings import StorageNodeSettings
+from trizone.cluster.wire import node_pb2
+from trizone.storagenode.log.errors import LogForgotten
+from trizone.storagenode.replicas.node_parts import NodeParts
+
+METHOD: Final = "Admin/RollCall"
+CALL_SECONDS: Final = 1.0
+PAUSE_SECONDS_FIRST, PAUSE_SECONDS_MAX = 0.2, 30.0
+
+_log = logging.getLogger(__name__)
+
+
+async def run_roll_call(parts: NodeParts, witness: Witness) -> None:
+    """Run until cancelled. Raises LogForgotten. `Peers` asks the other nodes."""
+    if not parts.settings.ephemeral:
+        parts.tasks.essential(witness.run_saving())
+    if witness.roll_call.is_waiting:
+        parts.tasks.essential(_end_wait(parts, witness))
+    if parts.identity.incarnation > 1 and not parts.settings.ephemeral:  # the disk may be from before an upgrade
+        for address in parts.settings.auto_admins:
+            parts.tasks.essential(_ask_auto_admin(parts, witness, address))
+    raise LogForgotten(await witness.loss())
+
+
+async def _end_wait(parts: NodeParts, witness: Witness) -> None:
+    await asyncio.sleep(parts.settings.roll_call_seconds)
+    unanswered = [hosted for hosted in parts.replicas if not parts.peers.admits(hosted)]
+    witness.roll_call.is_waiting = False
+    for hosted in unanswered:
+        hosted.replica.doubt.end()
+        hosted.touch()
+    if unanswered:
+        _log.warning("%d replicas go on without an answer from all of their peers", len(unanswered))
+
+
+async def _ask_auto_admin(parts: NodeParts, witness: Witness, address: str) -> None:
+    """Any member may have led, and so may have heard this node's reports."""
+    identity, pause = parts.identity, PAUSE_SECONDS_FIRST
+    question = node_pb2.RollCall(cluster_id=identity.cluster_id, node=identity.node).SerializeToString()
+    while True:
+        with suppress(TransportError):
+            answer = await parts.transport.call(address, METHOD, question, CALL_SECONDS)
+            witness.roll_call.check(node_pb2.RollCall.FromString(answer).stamp)
+            return
+        await asyncio.sleep(pause)
+        pause = pause if witness.roll_call.is_waiting else min(2 * pause, PAUSE_SECONDS_MAX)
+
+
+async def report_failure(transport: Transport, settings: StorageNodeSettings, failure: str) -> None:
+    """Tell the members of auto-admin that answer why this node stops, for `trizone status`."""
+    message = node_pb2.RollCall(cluster_id=settings.cluster_id, name=settings.name, failure=failure).SerializeToString()
+    calls = (transport.call(address, METHOD, message, CALL_SECONDS) for address in settings.auto_admins)
+    await asyncio.gather(*calls, return_exceptions=True)

@@ -1,0 +1,1 @@
+"""The checks that keep a damaged store from giving wrong answers."""

@@ -1,0 +1,160 @@
+"""Tallies: sums over small groups of a store's rows, which prove that a group is complete.
+
+They cover the kinds of rows whose own checksum omits the key, such as change rows and the marks of transactions. A
+group's keys share a prefix, and its tally is a row of its own under `layout.TALLY`. A read compares the groups that it
+touches with their tallies, so it notices a missing row at once. Items have none, because each write would cost a
+second page.
+
+Older releases copy tallies but do not update them. The row `layout.TALLIED_KEY` names the state that they belong to,
+and a store in another state is tallied again when it opens.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import defaultdict
+from collections.abc import Generator, Iterator
+from contextlib import closing
+from typing import Final
+
+from trizone.dynamo.checksum import crc32
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction, rows_from
+
+GROUPS: Final = {
+    layout.META[0]: (4, 1),
+    layout.COLLECTION[0]: (4, 1),
+    layout.CHANGE[0]: (9, 16),
+    layout.PENDING[0]: (1, 1),
+    layout.TOKEN[0]: (3, 1),
+    layout.OPERATION_IDS[0]: (8, 4),
+    layout.DEFERRED[0]: (9, 64),
+}
+"""By kind: the length of the prefix, and how many consecutive prefixes form a group."""
+
+_FIRST: Final = layout.meta_key(b"")
+"""The rows before this key describe the store itself."""
+_NAMED: Final = layout.META[0]
+_RANGES: Final = [(max(bytes((kind,)), _FIRST), bytes((kind + 1,))) for kind in GROUPS]
+_BYTES: Final = 8
+_MODULUS: Final = 1 << 8 * _BYTES
+_ONE_ROW: Final = 1 << 32
+_STATE: Final = struct.Struct("<QI")
+_MISMATCH: Final = "rows are missing from a group, or are not those that were written"
+
+
+def is_tallied(key: bytes) -> bool:
+    """Whether the row with this whole key belongs to a group."""
+    return key[0] in GROUPS and key >= _FIRST
+
+
+class TallyChanges:
+    """What one transaction adds to the tallies."""
+
+    def __init__(self) -> None:
+        self.by_group: defaultdict[bytes, int] = defaultdict(int)
+        self._start = self._end = b""
+
+    def move(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
+        """Count the change of a tallied row. None stands for no row."""
+        if not self._start <= key < self._end:
+            self._start, self._end = _group(key)
+        if after is not None:
+            self.by_group[self._start] += _ONE_ROW + crc32(key + after if key[0] == _NAMED else key)
+        if before is not None:
+            self.by_group[self._start] -= _ONE_ROW + crc32(key + before if key[0] == _NAMED else key)
+
+    def write(self, writing: Transaction, position: int) -> None:
+        """Update the tallies. The transaction has written the row sum of `position`."""
+        for start, change in self.by_group.items():
+            if change:
+                key = layout.TALLY + start
+                if tally := (int.from_bytes(writing.get(key) or b"", "little") + change) % _MODULUS:
+                    writing.put(key, tally.to_bytes(_BYTES, "little"))
+                else:
+                    writing.delete(key)
+        writing.put(layout.TALLIED_KEY, layout.checked(_STATE.pack(position, _sum_checksum(writing))))
+
+
+def are_current(reading: Transaction, position: int) -> bool:
+    """Whether the store's last write has updated its tallies. Raises StoreBroken."""
+    if (row := reading.get(layout.TALLIED_KEY)) is None:
+        return False
+    tallied, checksum = _STATE.unpack(layout.unchecked(row)), _sum_checksum(reading)
+    if tallied[1] and not checksum:
+        raise StoreBroken("the sum of the store's rows is missing")
+    return tallied == (position, checksum)
+
+
+def tally_again(writing: Transaction, position: int) -> None:
+    """Replace all tallies."""
+    counted = TallyChanges()
+    for low, high in _RANGES:
+        _count(writing, low, high, counted)
+    for key, _ in list(_rows(writing, layout.TALLY, layout.TALLY + b"\xff")):
+        writing.delete(key)
+    counted.write(writing, position)
+
+
+def require_group(reading: Transaction, key: bytes) -> None:
+    """Raise StoreBroken unless the group of this key is complete."""
+    _require(reading, *_group(key))
+
+
+def complete_rows(
+    reading: Transaction, rows: Generator[Row, None, None], low: bytes, high: bytes
+) -> Generator[Row, None, None]:
+    """Pass on the rows of a range, each once all groups up to its own have proved complete. Raises StoreBroken."""
+    proved, _ = _group(low)
+    with closing(rows):
+        for row in rows:
+            if row[0] >= proved:
+                start, proved = proved, _group(row[0])[1]
+                _require(reading, start, proved)
+            yield row
+    if proved < high:
+        start, end = _group(high)
+        _require(reading, proved, high if start == high else end)
+
+
+def _require(reading: Transaction, start: bytes, end: bytes) -> None:
+    for kind_start, kind_end in _RANGES:
+        if start < kind_end and kind_start < end:
+            low, high, counted = max(start, kind_start), min(end, kind_end), TallyChanges()
+            _count(reading, low, high, counted)
+            rows = _rows(reading, layout.TALLY + low, layout.TALLY + high)
+            if counted.by_group != {key[len(layout.TALLY) :]: int.from_bytes(value, "little") for key, value in rows}:
+                raise StoreBroken(_MISMATCH)
+
+
+def _count(reading: Transaction, low: bytes, high: bytes, counted: TallyChanges) -> None:
+    cursor, has_values = reading.cursor(), low[0] == _NAMED
+    for key in cursor.iternext(values=False) if cursor.set_range(low) else ():
+        if not low <= key < high:
+            return
+        counted.move(key, None, (reading.get(key) or b"") if has_values else b"")
+
+
+def _rows(reading: Transaction, low: bytes, high: bytes) -> Iterator[Row]:
+    for row in rows_from(reading, low):
+        if not low <= row[0] < high:
+            return
+        yield row
+
+
+def _group(key: bytes) -> tuple[bytes, bytes]:
+    """The first key of a key's group, and the first after it. A kind without tallies is one group."""
+    if key < _FIRST:
+        return b"", _FIRST
+    if key[0] not in GROUPS:
+        return key[:1], min(key[0] + 1, 0xFF).to_bytes()
+    length, count = GROUPS[key[0]]
+    first = int.from_bytes(key[:length].ljust(length, b"\0")) // count * count
+    return first.to_bytes(length).rstrip(b"\0"), (first + count).to_bytes(length).rstrip(b"\0")
+
+
+def _sum_checksum(reading: Transaction) -> int:
+    """Tells apart the states of one position; 0 if the store has no row sum."""
+    row = reading.get(layout.ENCRYPTION_KEY) or reading.get(layout.SUM_KEY)
+    return 0 if row is None else crc32(row) | 1

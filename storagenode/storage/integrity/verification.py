@@ -1,0 +1,42 @@
+"""Verifies a whole store in short steps on its writer's thread, for copies that must not omit a row."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trizone.dynamo.codec import CorruptItem
+from trizone.storagenode.storage.errors import StoreBroken
+from trizone.storagenode.storage.row_sums import RowWalk
+from trizone.storagenode.storage.store import Store
+
+STEP_ROWS: Final = 1024
+"""A few milliseconds."""
+
+
+class Verification:
+    """Damage does not heal by itself, so a store that passes has hidden nothing from reads before the first step."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._walk = store.begin_walk()
+
+    def step(self) -> bool:
+        """Check some more rows, and return whether all have passed. Raises CorruptItem, StoreBroken."""
+        if self._walk.void:  # the file has grown, or a verified compact copy has replaced it
+            self._walk = self._store.begin_walk()
+        walk = self._walk
+        if not walk.whole:
+            self._store.walk_slice(walk, STEP_ROWS)()
+            walk.end()
+        if walk.whole:
+            require_intact(walk, self._store)
+        return walk.whole
+
+
+def require_intact(walk: RowWalk, store: Store) -> None:
+    """Judge a complete walk. Raises StoreBroken if any row may be wrong, and CorruptItem if only known ones are."""
+    damaged = f"{walk.damaged_rows} rows are damaged ({walk.damaged[0]})" if walk.damaged else ""
+    if walk.sum != store.row_sum():
+        raise StoreBroken(f"{walk.rows} rows are not those that were written" + (damaged and f", and {damaged}"))
+    if damaged:
+        raise CorruptItem(damaged)

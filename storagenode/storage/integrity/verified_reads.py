@@ -1,0 +1,126 @@
+"""Reads from LMDB that prove which rows are absent.
+
+A row's checksum says nothing about rows that a damaged page hides. So a read also verifies the row on each side of its
+key or range, and looks both up from the tree's root to see that they lead to each other. A row with a damaged key is
+then one of those two, and a damaged branch page gives different answers on the two paths.
+
+A page that has lost whole rows, or holds an earlier version of itself, passes. Tallies and the row sum reveal that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable
+from itertools import islice
+from typing import Any, Final, TypeAlias
+
+import lmdb
+
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import StoreBroken
+
+Transaction: TypeAlias = Any
+"""LMDB's, or that of a `MemoryEnvironment`. LMDB's type hints do not say that its cursors give bytes."""
+Row: TypeAlias = tuple[bytes, bytes]
+Verify: TypeAlias = Callable[[bytes, bytes], None]
+"""Checks a row by its checksum. Raises CorruptItem or StoreBroken."""
+
+_NO_ROW: Final = (b"", b"")
+_DISORDER: Final = "a damaged page hides rows, or has them out of order"
+
+
+def require_absent(reading: Transaction, key: bytes, verify: Verify) -> None:
+    """Prove that a key which LMDB did not find was never hidden from it."""
+    below, above = _neighbours(reading, key)
+    if above[0] == key:
+        raise StoreBroken(_DISORDER)
+    if below is not _NO_ROW:
+        verify(*below)
+    if above is not _NO_ROW:
+        verify(*above)
+
+
+def rows_between(
+    reading: Transaction, low: bytes, high: bytes, verify: Verify, *, skipped: int = 0, reverse: bool = False
+) -> Generator[Row, None, None]:
+    """The rows with low <= key < high, without the first `skipped` bytes of each key.
+
+    The caller verifies these rows, and relies on them only once it has exhausted or closed the generator.
+    """
+    below, above = _neighbours(reading, high if reverse else low)
+    outside, (first, _) = (above, below) if reverse else (below, above)
+    if outside is not _NO_ROW:
+        verify(*outside)
+    cursor = reading.cursor()
+    if not (first and cursor.set_key(first)):
+        return
+    last, steps = high if reverse else b"", 0
+    try:
+        for steps, (key, value) in enumerate(cursor.iterprev() if reverse else cursor):  # noqa: B007  used below
+            if not (b"" < key < last if reverse else key > last):
+                raise StoreBroken(_DISORDER)
+            last = key
+            if key < low if reverse else key >= high:
+                verify(key, value)
+                break
+            yield key[skipped:], value
+    except GeneratorExit:
+        if not _is_open(reading):
+            return
+    if steps:
+        _retrace(reading, last, steps, first, upwards=reverse)
+
+
+def rows_from(reading: Transaction, low: bytes) -> Iterable[Row]:
+    """The unverified rows from `low` on."""
+    cursor = reading.cursor()
+    rows: Iterable[Row] = cursor if cursor.set_range(low) else ()
+    return rows
+
+
+def reachable_rows(reading: Transaction, low: bytes) -> Generator[Row, None, None]:
+    """The rows from `low` on, each of which a lookup from the root must find too."""
+    find, last = reading.get, b""
+    for key, value in rows_from(reading, low):
+        if key <= last or key < low or find(key) is None:
+            raise StoreBroken(_DISORDER)
+        last = key
+        yield key, value
+
+
+def _neighbours(reading: Transaction, key: bytes) -> tuple[Row, Row]:
+    """The last row below the key, and the first at or above it."""
+    cursor = reading.cursor()
+    above = cursor.item() if cursor.set_range(key) else _NO_ROW
+    below = cursor.item() if (cursor.last() if above is _NO_ROW else cursor.prev()) else _NO_ROW
+    low, high = below[0], above[0]
+    if not (low and high) and key > layout.FORMAT_KEY and reading.get(layout.FORMAT_KEY) is None:
+        raise StoreBroken(_DISORDER)  # another page has taken the root's place
+    # A cursor that has a position searches its own page first, so each lookup takes a new one.
+    if below is not _NO_ROW:
+        cursor = reading.cursor()
+        if not (low and low < key and cursor.set_key(low)) or (cursor.key() if cursor.next() else b"") != high:
+            raise StoreBroken(_DISORDER)
+    if above is not _NO_ROW:
+        cursor = reading.cursor()
+        if not (key <= high and cursor.set_key(high)) or (cursor.key() if cursor.prev() else b"") != low:
+            raise StoreBroken(_DISORDER)
+    return below, above
+
+
+def _retrace(reading: Transaction, last: bytes, steps: int, first: bytes, *, upwards: bool) -> None:
+    """Walk back over a range's keys. If a damaged branch made it skip pages, this ends elsewhere."""
+    cursor = reading.cursor()
+    if not cursor.set_key(last):
+        raise StoreBroken(_DISORDER)
+    keys = cursor.iternext(values=False) if upwards else cursor.iterprev(values=False)
+    if next(islice(keys, steps, None), None) != first:
+        raise StoreBroken(_DISORDER)
+
+
+def _is_open(reading: Transaction) -> bool:
+    """A resize of the map ends all transactions."""
+    try:
+        reading.cursor()
+    except lmdb.Error:
+        return False
+    return True

@@ -1,0 +1,122 @@
+"""Structured damage to the files of real processes: a leader, a follower or auto-admin."""
+
+import shutil
+from collections import Counter
+from itertools import cycle
+from random import Random
+
+import pytest
+
+from tests.chaos.harness.damaged_cluster import ADMIN, NODES, damaged_cluster
+from tests.chaos.harness.deployment import CURRENT
+from tests.chaos.harness.real_cluster import until
+from tests.support.damage import logs, pages
+from tests.support.damage.pages import WRONG_UNTIL_SCRUB, Pages, damaged, put_back
+from trizone.cluster.process import EXIT_CANNOT_START
+
+OLDER_FOLDER = "folder: older"
+TYPICAL = [
+    ("leaf key: flipped", "leader", False),
+    ("branch: misdirected", "follower", False),
+    ("leaf: zeroed", "follower", False),
+    ("last frame: body flipped", "follower", True),
+    (OLDER_FOLDER, "follower", True),
+    ("leaf: zeroed", ADMIN, False),
+]
+OF_NODES = [*pages.DAMAGES, *logs.DAMAGES, *[OLDER_FOLDER] * 4]
+ROLES = [("leader", False), ("leader", True), ("follower", True), ("follower", False)]
+ALL = [(damage, *role) for damage, role in zip(OF_NODES, cycle(ROLES))]
+ALL += [(damage, ADMIN, False) for damage in pages.DAMAGES if "overflow" not in damage]
+
+
+def damage_pages(folder, older, pattern, damage, random):
+    (path,) = folder.glob(pattern)
+    before = Pages((older / path.relative_to(folder)).read_bytes())
+    put_back(path, damaged(Pages(path.read_bytes()), before, damage, random))
+
+
+async def cut_power_and_damage_log(cluster, victim, holder, older, damage, random):
+    """Returns once the victim has stopped, or the partition has a leader without the holder."""
+    cluster.kill(victim, holder)
+    for name in (victim, holder):
+        (cluster.data / name / "boot").write_text("detached")
+    if damage == OLDER_FOLDER:
+        shutil.rmtree(cluster.data / victim)
+        older.rename(cluster.data / victim)
+    else:
+        logs.damage_log(cluster.data / victim, older, damage, random)
+    cluster.spawn(CURRENT, *(name for name in NODES if name != holder and cluster.processes[name].poll()))
+
+    async def is_decided():
+        return cluster.processes[victim].poll() or any(each.leader for each in (await cluster.status()).partitions)
+
+    await until(is_decided, "the victim stops or takes part")
+
+
+async def trial(cluster, damage, role, third_lags):
+    await cluster.new_table()
+    for text in "ab":  # fills more than a segment
+        await cluster.put(range(240), text)
+    partition, random = await cluster.in_step(), Random(f"{damage} {role}")
+    follower, third = (name for name in NODES if name != partition.leader)
+    victim, holder = (partition.leader, follower) if role == "leader" else (follower, partition.leader)
+    older = cluster.copy_of(ADMIN if role == ADMIN else victim)
+    await cluster.put(range(240, 250), "c")
+    if damage == OLDER_FOLDER:
+        await scrubbed(cluster, victim)  # witnesses hear of the flush meanwhile
+    cluster.kill(*[third] * third_lags)
+    await cluster.put(range(200, 260), "d")
+    await cluster.in_step(3 - third_lags)
+    logged = len(cluster.log(victim))
+    if role == ADMIN:
+        await cluster.http.call("UpdateTable", {"TableName": cluster.table, "DeletionProtectionEnabled": False})
+        await cluster.stop(ADMIN)
+        damage_pages(cluster.data / ADMIN, older, "state/data.mdb", damage, random)
+    elif damage in pages.DAMAGES:
+        damage_pages(cluster.data / victim, older, f"partitions/{partition.partition:016x}-*/data.mdb", damage, random)
+    else:
+        await cut_power_and_damage_log(cluster, victim, holder, older, damage, random)
+    await cluster.revive()
+    cluster.spawn(CURRENT, *(name for name, process in cluster.processes.items() if process.poll() in (0, -9)))
+    was_right = await cluster.reads_are_right()
+    await scrubbed(cluster, victim)
+    await cluster.in_step()
+    assert await cluster.reads_are_right()
+    assert len(cluster.exits) <= 1
+    if not was_right:
+        assert damage in WRONG_UNTIL_SCRUB
+        return "wrong until scrub"
+    if cluster.exits:
+        return "waiting" if cluster.exits == [EXIT_CANNOT_START] else "repaired after a crash"
+    return "repaired" if "rebuilt" in cluster.log(victim)[logged:] else "harmless"
+
+
+async def scrubbed(cluster, name):
+    """Wait for a whole scrub that begins from now on, and for auto-admin."""
+    seen = set()
+
+    async def is_over():
+        await cluster.revive()
+        seen.add(await cluster.scrubs(name))
+        return len(seen) > 2 and await cluster.gauge("nodes_live") == len(NODES)
+
+    await until(is_over, "a scrub")
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize(
+    "trials",
+    [
+        pytest.param(TYPICAL, id="typical", marks=pytest.mark.slow),
+        pytest.param(ALL, id="all", marks=pytest.mark.soak(minutes=12)),
+    ],
+)
+async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
+    outcomes = Counter()
+    async with damaged_cluster(tmp_path) as cluster:
+        for each in trials:
+            print(*each, end=": ", flush=True)
+            print(outcome := await trial(cluster, *each))
+            outcomes[outcome] += 1
+    report.say(f"{len(trials)} damages: {dict(outcomes)}")
+    assert outcomes.keys() >= {"repaired", "repaired after a crash", "waiting"}

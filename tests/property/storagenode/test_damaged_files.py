@@ -1,0 +1,21 @@
+"""Damage to a store or a log gives no wrong answer, apart from the documented kinds that the scrub finds."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.damage.pages import WRONG_UNTIL_SCRUB
+from tests.support.tiers import tiered
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("each", tiered([3], soak=[100]))
+def test_damage_is_noticed_before_it_is_served(each):
+    command = [sys.executable, "-m", "tests.support.damage", "--json", f"--each={each}"]
+    table = json.loads(subprocess.check_output(command, cwd=Path(__file__).parents[3]))
+    assert [damage for damage, counts in table.items() if "wrong" in counts] == []
+    assert {damage for damage, counts in table.items() if "wrong until scrub" in counts} <= WRONG_UNTIL_SCRUB
+    assert (table["leaf key: flipped"], table["last frame: zeroed"]) == ({"repaired": each}, {"waiting": each})

@@ -1,0 +1,203 @@
+"""A process that has forgotten flushes neither votes nor acknowledges, and crashes alone stop nobody."""
+
+import asyncio
+from contextlib import suppress
+from copy import deepcopy
+from math import inf
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.control_plane.members import AutoAdmins
+from tests.simulation.faults.lost_writes import roll_back
+from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.replicas import follower, leader
+from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, lose_newest_writes, run_case
+from tests.support.simulated.virtual_loop import run_virtual
+from tests.support.tiers import tiered
+from trizone.cluster.flush_counts import FlushCounts
+from trizone.replication.election import Doubt
+from trizone.replication.roll_call import RollCall
+from trizone.storagenode.identity import accept_loss
+from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replicas.peers import Peers
+
+MUTANTS = {
+    "own count is ignored": (FlushCounts, "loss", "", Case("last frame: body flipped", "own count")),
+    "counts stay in memory": (FlushCounts, "save", None, Case(evidence="peer")),
+    "auto-admin is not asked": (RollCall, "check", None, Case(evidence="auto-admin")),
+    "followers do not greet": (Peers, "_greet", None, Case(evidence="peer")),
+    "votes are never doubtful": (Doubt, "holds", False, Case(holder_returns_after=2.0, writes=1)),
+}
+
+
+@pytest.mark.parametrize("seed", tiered(range(8), slow=range(40), soak=range(500)))
+def test_no_acknowledged_write_is_lost(seed):
+    run_case(seed, case_of(seed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_broken_rule_is_found(name, mutant_seeds):
+    owner, method, result, case = MUTANTS[name]
+
+    def fails(seed):
+        with suppress(AssertionError), patch.object(owner, method, lambda *_: result):
+            run_case(seed, case)
+            return False
+        return True
+
+    run_case(next(filter(fails, mutant_seeds(30))), case)
+
+
+def test_an_endless_wait_also_covers_a_rollback_that_nobody_saw():
+    run_case(1, Case(holder_returns_after=60.0, writes=1), roll_call_seconds=inf)
+
+
+@pytest.mark.parametrize("absent", [0, 1])
+@pytest.mark.parametrize("power_lost", [False, True])
+def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost, absent):
+    seconds = []
+
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        cluster, clock = world.cluster, asyncio.get_running_loop()
+        await asyncio.gather(*(each.crash(power_lost=power_lost) for each in (*cluster.nodes, cluster.auto_admin)))
+        began = clock.time()
+        for node in cluster.nodes[absent:]:
+            node.start()
+        assert await cluster.until(lambda: any(node.leads for node in cluster.nodes), 30)
+        seconds.append(clock.time() - began)
+        await world.check_items()
+
+    run(2, story, in_memory=True, roll_call_seconds=0)
+    run(2, story, in_memory=True)
+    assert seconds[1] - seconds[0] <= (5 if absent else 0.5)
+
+
+def test_a_restarted_follower_acknowledges_nothing_while_a_witness_is_absent_and_says_so():
+    async def story(world):
+        await world.start()
+        restarted, absent = (node for node in world.cluster.nodes if node.name != leader(world))
+        await asyncio.gather(restarted.crash(), absent.crash())
+        restarted.start()
+        assert not await world.put(1)
+        assert list(map(trouble_of, restarted.hosted_all())) == ["waiting"]
+        absent.start()
+        await world.settle()
+        assert await world.put(1)
+        assert list(map(trouble_of, restarted.hosted_all())) == [None]
+
+    run(3, story, in_memory=True, roll_call_seconds=inf)
+
+
+@pytest.mark.parametrize(("starts", "writes"), [(2, 0), (2, 1), (0, 1)])
+def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writes):
+    async def story(world):
+        await world.start()
+        victim = world.node(follower(world))
+        older = deepcopy(victim.disk)
+        for _ in range(starts):
+            await victim.crash()
+            victim.start()
+            await asyncio.sleep(1)
+        await world.write(writes)
+        await world.settle()
+        await victim.crash()
+        roll_back(victim, older)
+        for _ in ("with witnesses", "without"):
+            victim.start()
+            assert await world.cluster.until(lambda: victim.down, 3)
+            await asyncio.gather(*(member.crash(power_lost=True) for member in world.cluster.members))
+
+    run(4, story, in_memory=True)
+
+
+def test_a_node_that_has_lost_its_log_keeps_its_stores():
+    async def story(world):
+        victim, _, _ = await lose_newest_writes(world, Case("last frame: truncated", "own count", power_lost=False))
+        victim.disk.mounts += 1
+        victim.start()
+        assert await world.cluster.until(lambda: victim.down, 3)
+        (ids,) = victim.memory_stores.existing()
+        assert victim.memory_stores.open(*ids).applied().items == len(world.acknowledged)
+
+    run(5, story, in_memory=True)
+
+
+def test_a_node_keeps_committed_writes_that_the_others_have_gone_on_without():
+    async def story(world):
+        victim, holder, third = await lose_newest_writes(world, Case(evidence="peer", power_lost=False))
+        accept_loss(victim.disk, "data", CLUSTER_ID)
+        victim.start()
+        third.start()
+        assert await world.cluster.until(lambda: victim.leads or third.leads, 10)
+        for reason in ("which has the only copy", "an earlier start has found"):
+            world.cluster.failures.clear()
+            holder.start()
+            assert await world.cluster.until(lambda: world.cluster.failures, 5)
+            assert reason in world.cluster.failures[0]
+            await holder.crash(power_lost=True)
+
+    run(6, story, in_memory=True)
+
+
+@pytest.mark.parametrize("is_one_moment", [True, False])
+def test_a_cluster_whose_disks_are_all_restored_starts(is_one_moment):
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        cluster, kept, disks = world.cluster, dict(world.acknowledged), []
+        state = deepcopy(cluster.auto_admin._state)
+        for node in cluster.nodes:
+            disks.append(deepcopy(node.disk))
+            if not is_one_moment:
+                await world.write(2)
+                await asyncio.sleep(SAVED_SECONDS)
+        await world.write(5)
+        await asyncio.gather(*(member.crash() for member in cluster.members))
+        cluster.auto_admin._state, world.acknowledged = state, kept
+        for node, disk in zip(cluster.nodes, disks, strict=True):
+            roll_back(node, disk)
+        cluster.start()
+        await asyncio.sleep(3)
+        stopped = [node for node in cluster.nodes if node.down]
+        assert len(stopped) == (0 if is_one_moment else 2)
+        for node in stopped:
+            accept_loss(node.disk, "data", CLUSTER_ID)
+            node.start()
+        await world.settle()
+        await world.check_items()
+        assert all(node.up for node in cluster.nodes)
+
+    run(7, story, in_memory=True)
+
+
+@pytest.mark.parametrize("is_witnessed", [True, False])
+def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed):
+    async def story():
+        world = AutoAdmins(8)
+        await world.start()
+        await asyncio.sleep(SAVED_SECONDS)
+        holder = world.leader()
+        victim, third = (member for member in world.cluster.auto_admins if member is not holder)
+        older = deepcopy(victim._state)
+        if is_witnessed:
+            await world.create()
+            await asyncio.sleep(SAVED_SECONDS)
+        await third.crash()
+        await world.create()
+        await asyncio.gather(holder.crash(), victim.crash())
+        victim._state = older
+        victim.start()
+        third.start()
+        assert not await world.cluster.until(world.leader, 10 if is_witnessed else 3)
+        assert ("move the folder" in str(victim.service._member.tasks.error)) is is_witnessed
+        holder.start()
+        await world.until(world.leader)
+        world.check()
+        await world.cluster.close()
+
+    run_virtual(story())

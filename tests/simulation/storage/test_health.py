@@ -1,0 +1,161 @@
+"""A replica that is not whole is no source: not for reads, snapshots, backups or new indexes."""
+
+import asyncio
+from contextlib import closing
+from functools import partial
+from itertools import islice
+from unittest.mock import patch
+
+import pytest
+
+from tests.simulation.harness.replicas import follower, leader, replica
+from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.storagenode.health_file import HealthFile
+from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replicas.health import Damage, ReplicaHealth
+from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.upkeep import repair
+
+ITEMS = 20
+
+
+def hide_a_row(hosted, kind=layout.ITEM):
+    with closing(hosted.store.rows(kind, layout.prefix_end(kind))) as rows:
+        ((key, _),) = islice(rows, 3, 4)
+    hosted.store._on_disk().write(lambda writing: writing.delete(key), lambda: None)
+
+
+async def filled(world, role):
+    await world.start()
+    await world.write(ITEMS)
+    await world.settle()
+    return world.node(role(world)), replica(world, role(world))
+
+
+async def call(world, operation, **request):
+    reply = await world.client.call(operation, request)
+    assert not reply.error, reply
+    return reply.body
+
+
+async def a_new_index_has_every_item(world):
+    hide_a_row((await filled(world, leader))[1])
+    index = {"IndexName": "by-n", "KeySchema": [{"AttributeName": "n", "KeyType": "HASH"}]}
+    await call(
+        world,
+        "UpdateTable",
+        TableName=TABLE,
+        AttributeDefinitions=[{"AttributeName": "n", "AttributeType": "N"}],
+        GlobalSecondaryIndexUpdates=[{"Create": index | {"Projection": {"ProjectionType": "KEYS_ONLY"}}}],
+    )
+    await asyncio.sleep(15)
+    assert (await call(world, "Scan", TableName=TABLE, IndexName="by-n"))["Count"] == ITEMS
+
+
+async def a_backup_has_every_item(world):
+    hide_a_row((await filled(world, leader))[1])
+    backup = (await call(world, "CreateBackup", TableName=TABLE, BackupName="one"))["BackupDetails"]["BackupArn"]
+    await asyncio.sleep(15)
+    await call(world, "RestoreTableFromBackup", TargetTableName="copy", BackupArn=backup)
+    await asyncio.sleep(15)
+    assert (await call(world, "Scan", TableName="copy"))["Count"] == ITEMS
+
+
+async def an_export_has_every_item(world):
+    hide_a_row((await filled(world, leader))[1])
+    table = (await call(world, "DescribeTable", TableName=TABLE))["Table"]["TableArn"]
+    started = await call(world, "ExportTableToPointInTime", TableArn=table, S3Bucket="bucket")
+    await asyncio.sleep(15)
+    ended = await call(world, "DescribeExport", ExportArn=started["ExportDescription"]["ExportArn"])
+    assert ended["ExportDescription"]["ItemCount"] == ITEMS
+
+
+async def a_stranded_replica_that_hides_rows_serves_none(world):
+    member, hosted = await filled(world, leader)
+    hide_a_row(hosted)
+    with patch.multiple(member.node.upkeep.repairs, _from_own=skip, _let_another_lead=skip):
+        member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
+        assert await world.cluster.until(lambda: trouble_of(hosted) == "stranded", 1)
+    reply = await world.client.call_once("Scan", {"TableName": TABLE, "ConsistentRead": True})
+    assert reply.error == "InternalServerError"
+
+
+async def the_last_good_snapshot_stays(world):
+    member, hosted = await filled(world, follower)
+    take = partial(member.node.snapshots.copier.take, hosted)
+    await take()
+    good = member.disk.list("data/snapshots")
+    await world.write(1)
+    await world.settle()
+    hide_a_row(hosted)
+    await asyncio.gather(take(), take())  # the second one finds the replica under repair
+    assert member.disk.list("data/snapshots") == good
+    assert await world.cluster.until(lambda: member.node.upkeep.repairs.repaired, 5)
+
+
+async def a_restart_does_not_forget_a_verdict(world):
+    member, hosted = await filled(world, follower)
+    await member.node.snapshots.copier.bulk.acquire()
+    member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
+    await asyncio.sleep(0.5)
+    await member.crash(power_lost=True)
+    member.start()
+    assert await world.cluster.until(member.hosted_all, 5, step=0.001)
+    assert list(map(trouble_of, member.hosted_all())) == ["repairing"]
+    assert await world.cluster.until(lambda: member.node.snapshots.installer.installed, 10)
+
+
+async def a_verdict_voids_a_running_local_repair(world):
+    member, hosted = await filled(world, follower)
+    member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
+    assert await world.cluster.until(member.node.snapshots.copier.bulk.locked, 1, step=0.00001)
+    member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
+    assert await world.cluster.until(lambda: member.node.snapshots.installer.installed, 10)
+
+
+async def a_store_serves_no_read_before_it_is_replayed(world):
+    member, _ = await filled(world, follower)
+    await member.node.snapshots.copier.take(member.hosted_all()[0])
+    await world.write(1)
+    await world.settle()
+    await asyncio.gather(*(node.crash(power_lost=True) for node in world.cluster.nodes))
+    for _ in ("the store is lost", "it is half replayed"):
+        member.start()
+        await asyncio.sleep(2)
+        reply = await world.client.call("Scan", {"TableName": TABLE})
+        assert reply is None or reply.error
+        await member.crash()
+    world.cluster.start()
+    await world.settle()
+    assert list(map(trouble_of, member.hosted_all())) == [None]
+
+
+async def skip(*_):
+    pass
+
+
+MUTANTS = [
+    (a_new_index_has_every_item, Verification, "step", lambda _: True),
+    (a_backup_has_every_item, Verification, "step", lambda _: True),
+    (an_export_has_every_item, Verification, "step", lambda _: True),
+    (a_stranded_replica_that_hides_rows_serves_none, repair, "require_whole", skip),
+    (the_last_good_snapshot_stays, SnapshotCopier, "_verify_source", skip),
+    (the_last_good_snapshot_stays, ReplicaHealth, "may_take_snapshots", True),
+    (a_restart_does_not_forget_a_verdict, HealthFile, "note", lambda *_: None),
+    (a_verdict_voids_a_running_local_repair, ReplicaHealth, "trusts_own_files", True),
+    (a_store_serves_no_read_before_it_is_replayed, ReplicaHealth, "serves", True),
+]
+
+
+@pytest.mark.parametrize("story", list(dict.fromkeys(story for story, *_ in MUTANTS)))
+def test_only_a_whole_replica_is_a_source(story):
+    run(1, story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("story", "owner", "name", "broken"), MUTANTS)
+def test_a_broken_rule_is_found(story, owner, name, broken):
+    with patch.object(owner, name, broken), pytest.raises(AssertionError):
+        run(1, story)

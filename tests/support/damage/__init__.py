@@ -1,0 +1,1 @@
+"""Damages real files by their structure, and judges what Trizone makes of them."""

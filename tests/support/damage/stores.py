@@ -1,0 +1,150 @@
+"""Damages a store with every kind of row, reads all of it, and compares the answers with those of a model."""
+
+import os
+import resource
+import shutil
+import signal
+import traceback
+from contextlib import closing
+from functools import partial
+from itertools import islice
+from random import Random
+
+from tests.support.damage.pages import Pages, damaged, put_back
+from trizone.cluster.runtime.lmdb_structure import structural_damage
+from trizone.dynamo import codec
+from trizone.dynamo.change import encode_change
+from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.errors import DAMAGE
+from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.row_sums import verify_row
+from trizone.storagenode.storage.store import Applied, WriteBatch
+
+OUTCOMES = ("harmless", "repaired", "wrong until scrub", "wrong")
+WRITES, OLDER = 24, 16
+KEYS = sorted(Random(number).randbytes(16) + b"k" * 150 for number in range(240))
+"""Long keys give a small tree three levels."""
+
+
+def batch_at(position):
+    random, batch = Random(position), WriteBatch(Applied(position * 5, 1))
+    for number, key in enumerate(random.sample(KEYS, 20)):
+        body = random.randbytes(5000 if random.random() < 0.03 else 100)
+        batch.items[key] = stored = codec.encode(key, body, (0, 0, len(body), position, position))
+        if number < 3:
+            batch.changes.append((position * 5, number, encode_change(key, b"", stored, 0)))
+    key = KEYS[position]
+    batch.rows[layout.pending_key(key)] = batch.rows[layout.token_key(key[:16])] = layout.checked(b"%d" % position)
+    batch.rows[layout.tombstone_key(key)] = codec.encode(key, b"", (codec.TOMBSTONE, 0, 0, position, position))
+    batch.collections[key[:16]], batch.meta[b"name %d" % (position % 3)] = position, b"%d" % position
+    batch.set_operation_ids(position, [position], [position * 5])
+    return batch
+
+
+def row(key, store):
+    if (value := store.row(key)) is not None:
+        verify_row(key, value)
+    return value
+
+
+def page(start, end, reverse, store):
+    with closing(store.scan(start, end, reverse=reverse)) as rows:
+        found = list(islice(rows, 25))
+    for each in found:
+        codec.verify(*each)
+    return found
+
+
+def all_of(kind, store):
+    found = list(store.rows(kind, layout.prefix_end(kind)))
+    for each in found:
+        verify_row(*each)
+    return found
+
+
+READS = [
+    *(partial(row, layout.ITEM + key) for key in KEYS),
+    *(partial(row, kind + key[:16]) for kind in (layout.TOKEN, layout.COLLECTION) for key in KEYS[: WRITES + 1]),
+    *(partial(row, layout.tombstone_key(key)) for key in KEYS[: WRITES + 1]),
+    *(partial(row, layout.meta_key(b"name %d" % number)) for number in range(4)),
+    *(partial(page, KEYS[at], b"", False) for at in range(0, len(KEYS), 20)),
+    *(partial(page, b"", KEYS[at], True) for at in range(19, len(KEYS), 20)),
+    *(partial(page, KEYS[at], KEYS[at + 9], at % 20 > 0) for at in range(0, len(KEYS), 10)),
+    *(partial(all_of, kind) for kind in (layout.CHANGE, layout.PENDING, layout.OPERATION_IDS)),
+]
+
+
+class StoreTrials:
+    """Each trial runs in a child process, because LMDB may crash."""
+
+    def __init__(self, folder):
+        self._folder, self._file = folder / "store", folder / "store" / "data.mdb"
+        self._folder.mkdir()
+        store, model = LmdbStore(str(self._folder), 1, 1), MemoryStore()
+        for position in range(1, WRITES + 1):
+            store.write(batch_at(position))
+            model.write(batch_at(position))
+            if position == OLDER:
+                self._older = Pages(self._file.read_bytes())
+        store.close()
+        self._now, self._answers = Pages(self._file.read_bytes()), [read(model) for read in READS]
+
+    def outcome(self, damage, random):
+        shutil.rmtree(self._folder)
+        self._folder.mkdir()
+        self._file.write_bytes(self._now.data)
+        content, while_open = damaged(self._now, self._older, damage, random), random.random() < 0.5
+        if not (child := os.fork()):
+            self._run_child(content, while_open)
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        assert -signal.SIGALRM != code < len(OUTCOMES), f"{damage}: the store hangs, or raises an unexpected error"
+        if code >= 0:
+            return OUTCOMES[code]
+        if not structural_damage(str(self._folder)):
+            return "wrong"  # the node would crash again
+        return "wrong until scrub" if (self._folder / "wrong").exists() else "repaired after a crash"
+
+    def _run_child(self, content, while_open):
+        errors = os.fdopen(os.dup(2), "w")
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 2)  # for LMDB's assertions
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        signal.alarm(60)
+        try:
+            os._exit(OUTCOMES.index(self._judge(content, while_open)))
+        except BaseException:
+            traceback.print_exc(file=errors)
+            errors.flush()
+            os._exit(len(OUTCOMES))
+
+    def _judge(self, content, while_open):
+        """Each read is judged as if it were the first: in a node, the first error would end all reads."""
+        if not while_open:
+            put_back(self._file, content)
+        try:
+            store = LmdbStore(str(self._folder), 1, 1)
+            is_noticed = store.applied().position < 5 * WRITES
+            for position in range(store.applied().position // 5 + 1, WRITES + 1):  # as the log would
+                store.write(batch_at(position))
+        except DAMAGE:
+            return "repaired"
+        if while_open:
+            store._environment._end_reading()
+            put_back(self._file, content)
+        for read, answer in zip(READS, self._answers, strict=True):
+            try:
+                if read(store) != answer:
+                    (self._folder / "wrong").touch()
+            except DAMAGE:
+                is_noticed = True
+        is_wrong = (self._folder / "wrong").exists()
+        try:
+            for position in (WRITES + 1, WRITES + 2):
+                verification = Verification(store)
+                while not verification.step():
+                    pass
+                store.write(batch_at(position))
+        except DAMAGE:
+            return "wrong until scrub" if is_wrong else "repaired"
+        return "wrong" if is_wrong else "repaired" if is_noticed else "harmless"

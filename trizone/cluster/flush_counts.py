@@ -1,0 +1,143 @@
+"""Keeps a process's own count of flushes, and those that it has heard of others (`replication.roll_call`).
+
+The file is a list of 32-byte records: id u64, run u64, count u64, 4 zero bytes, CRC-32. The first is the process's own.
+Records are overwritten in place. None crosses a sector, and a damaged one is ignored.
+
+The own count is written after each flush of the log and before its acknowledgements, but synced only once a second. It
+can therefore lag after a power cut, and is never ahead. A log that ends before it has lost its end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import struct
+import threading
+from contextlib import nullcontext, suppress
+from functools import partial
+from typing import Final
+
+from trizone.cluster.runtime.disk import Disk, File
+from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.cluster.runtime.files import read_file
+from trizone.dynamo.checksum import crc32
+from trizone.replication.roll_call import Heard, RollCall
+
+FILE_NAME: Final = "flushes"
+SAVE_SECONDS: Final = 1.0
+FORGOTTEN: Final = (1 << 64) - 1
+"""The own count of a process whose loss another one has proved. No log reaches it."""
+
+_FIELDS: Final = struct.Struct("<QQQ4x")
+_RECORD_BYTES: Final = _FIELDS.size + 4
+
+
+class FlushCounts:
+    """All calls block. `mark` may run during another thread's `save`. Without a disk, it all stays in memory."""
+
+    def __init__(self, disk: Disk | None = None, folder: str = "") -> None:
+        """Read the file. Raises OSError."""
+        self.heard: dict[int, Heard] = {}
+        self._owner = self._flushes = 0
+        self._disk, self._folder = disk, folder
+        self._file: File | None = None
+        self._is_listed = False
+        self._writing = nullcontext() if disk is None else threading.Lock()
+        content = b"" if disk is None else read_file(disk, f"{folder}/{FILE_NAME}") or b""
+        for offset in range(0, len(content) - _RECORD_BYTES + 1, _RECORD_BYTES):
+            id_, run, flushes = _FIELDS.unpack_from(content, offset)
+            if not content.startswith(_record(id_, run, flushes), offset):
+                continue
+            if offset:
+                self.heard.setdefault(id_, (run, flushes))
+            else:
+                self._owner, self._flushes = id_, flushes
+
+    def loss(self, owner: int, flushes: int) -> str:
+        """The evidence that a log with this count has lost its end; empty if there is none."""
+        if owner != self._owner or flushes >= self._flushes:
+            return ""
+        if self._flushes == FORGOTTEN:
+            return "an earlier start has found that other processes know a different log"
+        return f"the log lacks the last {self._flushes - flushes} of its flushes"
+
+    def mark(self, owner: int, flushes: int) -> None:
+        """Raise the own count, without a sync. It is only evidence, so an error stops nothing."""
+        with self._writing, suppress(OSError):
+            if owner != self._owner or flushes > self._flushes:
+                self._owner, self._flushes = owner, flushes
+                self._write(_record(owner, 0, flushes))
+
+    def save(self, heard: dict[int, Heard]) -> None:
+        """Make the own count and these durable. Raises OSError."""
+        others = b"".join(_record(id_, *each) for id_, each in heard.items())
+        with self._writing:
+            self._write(_record(self._owner, 0, self._flushes) + others)
+        if (file := self._file) is not None and self._disk is not None:
+            file.sync()
+            if not self._is_listed:
+                self._disk.sync_directory(self._folder)
+                self._is_listed = True
+        self.heard = heard
+
+    def close(self) -> None:
+        """Close the file."""
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
+
+    def _write(self, data: bytes) -> None:
+        if self._disk is not None:
+            self._file = self._file or self._disk.open(f"{self._folder}/{FILE_NAME}", create=True)
+            self._file.write_at(0, data)
+
+
+class Witness:
+    """A process's roll call, with the work that keeps its counts durable. `executor` has one thread."""
+
+    def __init__(self, owner: int, run: int, flushes: int, counts: FlushCounts, executor: BlockingExecutor) -> None:
+        self.roll_call = RollCall(run, flushes, dict(counts.heard), self._lost)
+        self.has_heard_votes = False
+        """Then the counts are saved with the next flush, which may rest on a vote that its sender could forget."""
+        self.mark = partial(counts.mark, owner)
+        """Call it on the log's thread after each flush."""
+        self._counts = counts
+        self._executor = executor
+        self._saved_flushes = flushes
+        self._evidence = ""
+        self._proved = asyncio.Event()
+
+    async def save(self) -> None:
+        """Save the counts, if any has changed. After an error the next call tries again."""
+        self.has_heard_votes = False
+        flushes, heard = self.roll_call.flushes, self.roll_call.heard
+        if flushes != self._saved_flushes or heard != self._counts.heard:
+            with suppress(OSError):
+                await self._executor.run(partial(self._counts.save, dict(heard)))
+                self._saved_flushes = flushes
+
+    async def run_saving(self) -> None:
+        """Save the counts until cancelled."""
+        while True:
+            await asyncio.sleep(SAVE_SECONDS)
+            await self.save()
+
+    async def loss(self) -> str:
+        """Wait until a loss is proved, record that for later starts, and return the evidence."""
+        await self._proved.wait()
+        await self.forbid_starts()
+        return self._evidence
+
+    async def forbid_starts(self) -> None:
+        """Make later starts on this disk fail, also if no witness is there then."""
+        await self._executor.run(partial(self.mark, FORGOTTEN))
+        self._saved_flushes = FORGOTTEN
+        await self.save()
+
+    def _lost(self, evidence: str) -> None:
+        self._evidence = evidence
+        self._proved.set()
+
+
+def _record(id_: int, run: int, flushes: int) -> bytes:
+    fields = _FIELDS.pack(id_, run, flushes)
+    return fields + crc32(fields).to_bytes(4, "little")

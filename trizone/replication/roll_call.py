@@ -1,0 +1,85 @@
+"""Notices that a process has forgotten what it once flushed, such as after its disk was restored from a snapshot.
+
+Each process counts the flushes of its log. Every message carries a *stamp* with the sender's count, and with the
+highest count that the sender has heard from the receiver. A process that learns of a higher count than its own has
+lost data, and must never vote or acknowledge again. After a start it first waits for the stamps of its peers.
+
+Invariants:
+- Only synced flushes are counted, so a crash or a power cut never proves a loss.
+- A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays
+  provable until the process has gone on without its witnesses, and has then restarted.
+- A witness relies on no message of a run that began behind what it has heard.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterable
+from typing import Final, TypeAlias
+
+Heard: TypeAlias = tuple[int, int]
+"""A peer's run, and its highest count of flushes."""
+
+RUN_BITS: Final = 32
+"""A run's id is its incarnation, followed by this many random bits: a restored disk repeats incarnations."""
+_STAMP: Final = struct.Struct("<QQQQQ")
+"""The sender's run, its count at the start and its count now; then what it has `Heard` of the receiver."""
+_NOTHING: Final = (0, 0)
+
+
+class RollCall:
+    """One process's count, and what it witnesses of others. `on_loss` is called once, with the evidence."""
+
+    def __init__(self, run: int, flushes: int, heard: dict[int, Heard], on_loss: Callable[[str], None]) -> None:
+        self.flushes = flushes
+        self.heard = heard
+        self.answered: set[int] = set()
+        """The peers that have compared this run with what they knew."""
+        self.is_waiting = False
+        """Set by the shell for a while after a start."""
+        self.has_forgotten = False
+        self._run = run
+        self._at_start = flushes
+        self._on_loss = on_loss
+
+    def stamp(self, peer: int = 0) -> bytes:
+        """The stamp for a message to this peer."""
+        return _STAMP.pack(self._run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
+
+    def hear(self, peer: int, stamp: bytes) -> bool:
+        """Take a message's stamp, and return whether the message counts. Older releases send none."""
+        if len(stamp) < _STAMP.size:
+            self.answered.add(peer)
+            return not self.has_forgotten
+        run, at_start, flushes, own_run, own_flushes = _STAMP.unpack_from(stamp)
+        self._compare(own_run, own_flushes)
+        known_run, known = self.heard.get(peer, _NOTHING)
+        if self.has_forgotten or (run != known_run and _began_behind(run, at_start, known_run, known)):
+            return False
+        if flushes >= known:
+            self.heard[peer] = run, flushes
+        if own_run == self._run:
+            self.answered.add(peer)
+        return True
+
+    def check(self, stamp: bytes) -> None:
+        """Take the stamp of a witness whose own count is of no interest here."""
+        if len(stamp) >= _STAMP.size:
+            self._compare(*_STAMP.unpack_from(stamp)[3:])
+
+    def admits(self, peers: Iterable[int]) -> bool:
+        """Whether this process may vote and acknowledge in a group with these other voters."""
+        return not self.has_forgotten and (not self.is_waiting or self.answered.issuperset(peers))
+
+    def _compare(self, run: int, flushes: int) -> None:
+        is_lost = flushes > self.flushes if run == self._run else _began_behind(self._run, self._at_start, run, flushes)
+        if is_lost and not self.has_forgotten:
+            self.has_forgotten = True
+            self._on_loss(
+                f"another process has seen flush {flushes} in start {run >> RUN_BITS}, "
+                f"but start {self._run >> RUN_BITS} began with flush {self._at_start}"
+            )
+
+
+def _began_behind(run: int, at_start: int, known_run: int, known_flushes: int) -> bool:
+    return at_start < known_flushes or run >> RUN_BITS < known_run >> RUN_BITS
