@@ -39,6 +39,8 @@ def open_log(
     if identity.incarnation > 1 and stores.existing() and not has_log(disk, f"{data}/log"):
         # A fresh log would forget the votes of replicas that are still members.
         raise LogBroken(f"the node holds replicas, but its log is lost: {LogCorrupt.REMEDY}")
+    if counts.owner not in (0, identity.node):
+        raise LogBroken(f"identity.json names another node than the other files, so it is damaged: {LogCorrupt.REMEDY}")
     stop = stop_files.last_stop(disk, data)
 
     def before_writing(flushes: int) -> None:

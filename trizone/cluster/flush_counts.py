@@ -37,7 +37,7 @@ class FlushCounts:
     def __init__(self, disk: Disk | None = None, folder: str = "") -> None:
         """Read the file. Raises OSError."""
         self.heard: dict[int, Heard] = {}
-        self._owner = self._flushes = 0
+        self.owner = self._flushes = 0
         self._disk, self._folder = disk, folder
         self._file: File | None = None
         self._is_listed = False
@@ -50,11 +50,11 @@ class FlushCounts:
             if offset:
                 self.heard.setdefault(id_, (run, flushes))
             else:
-                self._owner, self._flushes = id_, flushes
+                self.owner, self._flushes = id_, flushes
 
     def loss(self, owner: int, flushes: int) -> str:
         """The evidence that a log with this count has lost its end; empty if there is none."""
-        if owner != self._owner or flushes >= self._flushes:
+        if owner != self.owner or flushes >= self._flushes:
             return ""
         if self._flushes == FORGOTTEN:
             return "an earlier start has found that other processes know a different log"
@@ -63,15 +63,15 @@ class FlushCounts:
     def mark(self, owner: int, flushes: int) -> None:
         """Raise the own count, without a sync. It is only evidence, so an error stops nothing."""
         with self._writing, suppress(OSError):
-            if owner != self._owner or flushes > self._flushes:
-                self._owner, self._flushes = owner, flushes
+            if owner != self.owner or flushes > self._flushes:
+                self.owner, self._flushes = owner, flushes
                 self._write(_record(owner, 0, flushes))
 
     def save(self, heard: dict[int, Heard]) -> None:
         """Make the own count and these durable. Raises OSError."""
         others = b"".join(_record(id_, *each) for id_, each in heard.items())
         with self._writing:
-            self._write(_record(self._owner, 0, self._flushes) + others)
+            self._write(_record(self.owner, 0, self._flushes) + others)
         if (file := self._file) is not None and self._disk is not None:
             file.sync()
             if not self._is_listed:

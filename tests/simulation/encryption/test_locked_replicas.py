@@ -228,3 +228,25 @@ def test_the_remedies_free_a_log_that_children_without_a_state_pin(remedy):
         assert remedy != "enable the key" or "Item" in (await get(made, "late")).body
 
     run(1, story, in_memory=True, expected_errors=("has lost its state",))
+
+
+@pytest.mark.parametrize("kind", [layout.meta_key(b""), layout.ITEM], ids=["as it locks", "once it has its keys"])
+def test_a_replica_that_loses_its_keys_notices_a_hidden_row(kind):
+    async def story(made):
+        await begin(made)
+        await put(made, "item")
+        await made.settle()
+        name, hosted = next(each for each in secret_replicas(made).items() if not each[1].serving)
+        key = layout.TALLY + layout.meta_key(b"bi")  # of the lineage, which a locked replica reads
+        if kind == layout.ITEM:
+            ((key, _),) = hosted.store.rows(kind, layout.prefix_end(kind))
+        hosted.store._on_disk().write(lambda writing: writing.delete(key) or writing.put(key, b"?"), list)
+        take_keys(made, name, hosted)
+        if kind == layout.ITEM:
+            await restart([made.node(name)], power_lost=False)
+        await asyncio.sleep(3.0)
+        made.cluster.keys.cut_off.clear()
+        await until(made, lambda: made.node(name).node.upkeep.repairs.repaired, 60)
+        assert not made.cluster.failures
+
+    run(1, story)

@@ -17,6 +17,7 @@ from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, 
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from trizone.cluster.flush_counts import FlushCounts
+from trizone.cluster.runtime.files import read_file
 from trizone.replication.election import Doubt
 from trizone.replication.roll_call import RollCall
 from trizone.storagenode.identity import accept_loss
@@ -201,3 +202,17 @@ def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed)
         await world.cluster.close()
 
     run_virtual(story())
+
+
+def test_a_node_with_a_damaged_id_does_not_escape_its_witnesses():
+    async def story(world):
+        await world.start()
+        victim = world.node(follower(world))
+        await victim.crash()
+        path = "data/identity.json"
+        victim.disk.flip_bit(path, read_file(victim.disk, path).index(b',"incarnation"') - 1, 0)
+        victim.start()
+        assert await world.cluster.until(lambda: world.cluster.failures, 3)
+        assert "identity.json names another node" in world.cluster.failures[0]
+
+    run(9, story, in_memory=True)

@@ -63,13 +63,30 @@ async def a_backup_has_every_item(world):
     assert (await call(world, "Scan", TableName="copy"))["Count"] == ITEMS
 
 
-async def an_export_has_every_item(world):
-    hide_a_row((await filled(world, leader))[1])
+async def export(world):
     table = (await call(world, "DescribeTable", TableName=TABLE))["Table"]["TableArn"]
     started = await call(world, "ExportTableToPointInTime", TableArn=table, S3Bucket="bucket")
     await asyncio.sleep(15)
     ended = await call(world, "DescribeExport", ExportArn=started["ExportDescription"]["ExportArn"])
-    assert ended["ExportDescription"]["ItemCount"] == ITEMS
+    return ended["ExportDescription"]
+
+
+async def an_export_has_every_item(world):
+    hide_a_row((await filled(world, leader))[1])
+    assert (await export(world))["ItemCount"] == ITEMS
+
+
+async def every_expired_item_is_deleted(world):
+    await world.start()
+    for number in range(ITEMS):
+        item = {"id": {"S": str(number)}, "until": {"N": str(int(world.cluster.nodes[0].clock.wall()) - 100)}}
+        await call(world, "PutItem", TableName=TABLE, Item=item)
+    await world.settle()
+    hide_a_row(replica(world, leader(world)))
+    await call(
+        world, "UpdateTimeToLive", TableName=TABLE, TimeToLiveSpecification={"Enabled": True, "AttributeName": "until"}
+    )
+    assert await world.cluster.until(lambda: not replica(world, "node-a").partition.applied.items, 60, step=1)
 
 
 async def a_stranded_replica_that_hides_rows_serves_none(world):
@@ -139,6 +156,7 @@ async def skip(*_):
 MUTANTS = [
     (a_new_index_has_every_item, Verification, "step", lambda _: True),
     (a_backup_has_every_item, Verification, "step", lambda _: True),
+    (every_expired_item_is_deleted, Verification, "step", lambda _: True),
     (an_export_has_every_item, Verification, "step", lambda _: True),
     (a_stranded_replica_that_hides_rows_serves_none, repair, "require_whole", skip),
     (the_last_good_snapshot_stays, SnapshotCopier, "_verify_source", skip),
@@ -159,3 +177,24 @@ def test_only_a_whole_replica_is_a_source(story):
 def test_a_broken_rule_is_found(story, owner, name, broken):
     with patch.object(owner, name, broken), pytest.raises(AssertionError):
         run(1, story)
+
+
+def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monkeypatch):
+    monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 3000)
+    monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2)
+    run(1, a_backup_has_every_item)
+
+
+def test_an_export_fails_if_its_source_is_damaged_after_the_first_check():
+    async def story(world):
+        _, hosted = await filled(world, leader)
+        read = hosted.partition.query_slice
+
+        def damage_and_read(*arguments):
+            hide_a_row(hosted)
+            return read(*arguments)
+
+        hosted.partition.query_slice = damage_and_read
+        assert "damaged during the export" in (await export(world))["FailureMessage"]
+
+    run(1, story)

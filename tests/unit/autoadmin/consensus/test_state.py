@@ -5,16 +5,19 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
+from random import Random
 
 import lmdb
 import msgspec
 import pytest
 
+from tests.support.damage.pages import Pages, damaged
 from tests.support.samples.autoadmin import CLUSTER, nodes, sample_table
 from trizone.autoadmin.catalog import changes
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, Counters
-from trizone.autoadmin.consensus.records import MemberRecord, StateWrite, with_checksum
+from trizone.autoadmin.consensus.records import Damaged, MemberRecord, StateWrite, read, with_checksum
 from trizone.autoadmin.consensus.state import LmdbState, MemoryState, StateError, StateStore
 from trizone.cluster.catalog.topology import Topology
 from trizone.replication.membership import Membership
@@ -246,3 +249,28 @@ def test_writes_resume_after_the_meta_page_could_not_be_written(tmp_path: Path) 
     store.write(StateWrite(MEMBER, _entries(2, 3, 1)))
     assert store.load().entries == _entries(1, 3, 1)
     store.close()
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_each_missing_or_older_record_is_noticed(tmp_path, is_older):
+    with closing(LmdbState(str(tmp_path))) as store:
+        versions = []
+        for position, (change, _) in enumerate(_made(), start=1):
+            store.write(StateWrite(_at(position - 1), _entries(position, position, 1), changes=(change,)))
+            with store._opened().begin() as reading:
+                versions.append(dict(reading.cursor()))
+    older, now = versions[4] if is_older else {}, versions[-1]
+    changed = [key for key in now if older.get(key) != now[key]]
+    assert {b"member", b"catalog"} < set(changed)
+    for key in changed:
+        with pytest.raises(Damaged):
+            read([row for row in (now | {key: older.get(key)}).items() if row[1]])
+
+
+def test_a_damaged_page_is_refused_with_the_remedy(tmp_path):
+    with closing(LmdbState(str(tmp_path))) as store:
+        store.write(StateWrite(_at(0), _entries(1, 500, 1)))
+    pages = Pages((path := tmp_path / "state/data.mdb").read_bytes())
+    path.write_bytes(damaged(pages, pages, "leaf: zeroed", Random(1)))
+    with pytest.raises(StateError, match="move the folder"):
+        LmdbState(str(tmp_path))

@@ -1,0 +1,138 @@
+"""Each check that proves absence notices a kind of damage that the others miss."""
+
+import errno
+import struct
+from contextlib import closing, suppress
+from unittest.mock import Mock
+
+import lmdb
+import pytest
+
+from tests.support.damage.pages import Pages, put_back
+from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
+from trizone.cluster.runtime.local_disk import UnsyncedDisk
+from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store
+from trizone.storagenode.storage.errors import DAMAGE, StoreBroken
+from trizone.storagenode.storage.integrity import tallies, verified_reads
+from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
+from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+
+
+def filled(store):
+    for position in range(1, WRITES + 1):
+        store.write(batch_at(position))
+    return closing(store)
+
+
+@pytest.fixture
+def store(tmp_path):
+    with filled(LmdbStore(str(tmp_path), 1, 1)) as opened:
+        yield opened
+
+
+def flip_an_items_key(pages, data):
+    data[next(at for key, (_, at) in pages.rows.items() if key > layout.ITEM + KEYS[100]) + 1] ^= 0x80
+
+
+def flip_a_marks_key(pages, data):
+    data[pages.rows[layout.pending_key(KEYS[5])][1] + 100] ^= 1
+
+
+def drop_change_rows(pages, data):
+    data[pages.rows[layout.change_key(50)][0] + 20] -= 2
+
+
+def raise_a_separator(pages, data):
+    data[pages.fields["branch key"][5][0] + 19] += 1
+
+
+def point_to_a_later_leaf(pages, data):
+    nodes = {struct.unpack_from("<I", data, at)[0] * pages.size: at for at, _ in pages.fields["branch child"]}
+    leaves = list(dict.fromkeys(page for key, (page, _) in pages.rows.items() if key.startswith(layout.ITEM)))
+    struct.pack_into("<I", data, nodes[leaves[3]], leaves[-3] // pages.size)
+
+
+def lose_the_last_commit(pages, data):
+    (newest,) = pages.pages["meta"]
+    other = pages.size - newest
+    data[newest + 24 : newest + 160] = data[other + 24 : other + 160]
+
+
+def damage(folder, how):
+    pages = Pages((folder / "data.mdb").read_bytes())
+    how(pages, data := bytearray(pages.data))
+    put_back(folder / "data.mdb", data)
+
+
+def gives_a_wrong_answer(store, answers):
+    store._environment._end_reading()
+    for read, answer in zip(READS, answers, strict=True):
+        with suppress(*DAMAGE):
+            if read(store) != answer:
+                return True
+    return False
+
+
+@pytest.mark.parametrize(
+    ("how", "owner", "check"),
+    [
+        (flip_an_items_key, lmdb_environment, "require_absent"),
+        (raise_a_separator, lmdb_environment, "require_absent"),
+        (flip_a_marks_key, tallies, "_require"),
+        (drop_change_rows, tallies, "_require"),
+        (point_to_a_later_leaf, verified_reads, "_retrace"),
+        (lose_the_last_commit, lmdb_environment.Environment, "_require_newest"),
+    ],
+)
+def test_answers_are_wrong_only_without_the_check(store, tmp_path, monkeypatch, how, owner, check):
+    answers = [read(store) for read in READS]
+    damage(tmp_path, how)
+    assert not gives_a_wrong_answer(store, answers)
+    monkeypatch.setattr(owner, check, lambda *_, **__: None)
+    assert gives_a_wrong_answer(store, answers)
+
+
+def test_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monkeypatch):
+    damage(tmp_path, raise_a_separator)
+    with pytest.raises(StoreBroken, match="hides rows"):
+        Verification(store).step()
+    monkeypatch.setattr(
+        lmdb_store, "reachable_rows", lambda reading, low: (row for row in verified_reads.rows_from(reading, low))
+    )
+    assert Verification(store).step()
+
+
+def test_a_store_that_an_older_release_has_written_to_is_tallied_again(tmp_path, monkeypatch):
+    with filled(LmdbStore(str(tmp_path), 1, 1)) as store, monkeypatch.context() as older:
+        older.setattr(tallies.TallyChanges, "write", lambda *_: None)
+        batch = batch_at(WRITES + 1)
+        batch.forget_changes_to = 60
+        store.write(batch)
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
+        assert Verification(store).step()
+
+
+@pytest.mark.parametrize("key", [layout.FORMAT_KEY, layout.APPLIED_KEY, layout.SUM_KEY])
+def test_a_store_without_one_of_its_own_rows_does_not_open(store, tmp_path, key):
+    store.close()
+    with lmdb.open(str(tmp_path), lib_version=1) as environment, environment.begin(write=True) as writing:
+        writing.delete(key)
+    with pytest.raises(StoreBroken):
+        LmdbStore(str(tmp_path), 1, 1)
+
+
+@pytest.mark.parametrize("is_unreadable", [False, True])
+def test_a_crash_costs_only_the_damaged_store(tmp_path, monkeypatch, is_unreadable):
+    stores = LmdbStores(UnsyncedDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", lambda: 0.0)
+    for partition in (1, 2):
+        filled(stores.open(partition, partition)).thing.close()
+    if is_unreadable:
+        monkeypatch.setattr("lmdb.verify.verify", Mock(side_effect=[OSError(errno.EIO, "a bad sector"), []]))
+    else:
+        damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
+    for tracebacks, left in (("", [(1, 1), (2, 2)]), ("Fatal Python error: Aborted", [(2, 2)])):
+        (tmp_path / "crash").write_text(tracebacks)
+        retire_crashing_stores(UnsyncedDisk(), str(tmp_path), stores)
+        assert (stores.existing(), (tmp_path / "crash").read_text()) == (left, "")
