@@ -58,7 +58,7 @@ class FlushCounts:
             return ""
         if self._flushes == FORGOTTEN:
             return "an earlier start has found that other processes know a different log"
-        return f"the log lacks the last {self._flushes - flushes} of its flushes"
+        return f"the end of the log is lost: it has {flushes} of {self._flushes} flushes"
 
     def mark(self, owner: int, flushes: int) -> None:
         """Raise the own count, without a sync. It is only evidence, so an error stops nothing."""
