@@ -98,11 +98,18 @@ class Environment:
             file_bytes = self._file_bytes()
             self._room.keep(file_bytes)
             self._grow_if_idle(file_bytes)
+            is_repeated = False
             while True:
                 try:
                     return self._transact(change)
                 except lmdb.MapFullError:
                     self._grow_now(end_scans)
+                except lmdb.Error as error:
+                    if "SHORT_WRITE" not in str(error) or not self._room.can_grow():
+                        raise
+                    if is_repeated:  # a damaged page can make LMDB write from beyond its buffer
+                        raise StoreBroken(f"{error}, although there is space") from error
+                    is_repeated = True  # the space may just have become free
 
     def copy(self, applied: Applied) -> LmdbCopy:
         """A compact copy under a read transaction that ends with it. Until then no page is reused."""

@@ -193,11 +193,13 @@ class LmdbStore:
             before = pop(key) if value is None else replace(key, value)
             moved.append((key, item_moved(key, before, value)))
         for key, value in layout.other_rows(batch):
-            before = pop(key) if value is None else replace(key, value)
-            if is_summed(key):
-                moved.append((key, row_hash(key, value) - row_hash(key, before)))
+            stored = self.keys.encrypt(key, value) if is_encrypted and value is not None else value
+            before = writing.pop(key) if stored is None else writing.replace(key, stored)
             if tallies.is_tallied(key):
-                counted.move(key, before, value)
+                counted.move(key, before, stored)
+            if is_summed(key):
+                plain = self.keys.decrypt(key, before) if is_encrypted else before
+                moved.append((key, row_hash(key, value) - row_hash(key, plain)))
         if is_encrypted:
             after, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:
@@ -384,6 +386,6 @@ def _forget_changes(
         for _ in range(rows_max):
             if not found or not layout.CHANGE <= (key := cursor.key()) < end:
                 return
-            counted.move(key, b"", None)
+            counted.move(key, cursor.value(), None)
             cursor.delete()
             found = bool(cursor.key())

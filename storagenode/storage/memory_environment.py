@@ -56,8 +56,11 @@ class _Cursor:
     def key(self) -> bytes:
         return self._keys[self._at] if self._at < len(self._keys) else b""
 
+    def value(self) -> bytes:
+        return self._rows.values.get(self.key(), b"")
+
     def item(self) -> tuple[bytes, bytes]:
-        return self.key(), self._rows.values.get(self.key(), b"")
+        return self.key(), self.value()
 
     def delete(self) -> None:
         self._rows.pop(self._keys.pop(self._at))

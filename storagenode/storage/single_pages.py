@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import mmap
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from trizone.cluster.runtime.disk import File
@@ -53,6 +53,18 @@ class RoomAhead:
             for offset in range(max(used, self._end), used + ROOM_BYTES, mmap.PAGESIZE):
                 self._file.write_at(offset, _NOTHING)
                 self._end = offset + mmap.PAGESIZE
+
+    def can_grow(self) -> bool:
+        """Whether the disk has plenty of space, and no quota keeps the file from taking some."""
+        with suppress(OSError), closing(LocalDisk().open(self.path)) as file:
+            if LocalDisk().free(os.path.dirname(self.path)) > 8 * FREE_BYTES_MIN:
+                size = file.size()
+                try:
+                    file.write_at(size, bytes(ROOM_BYTES))
+                finally:
+                    file.truncate(size)
+                return True
+        return False
 
     def close(self) -> None:
         """Nothing is written any more."""

@@ -29,7 +29,7 @@ GROUPS: Final = {
     layout.PENDING[0]: (1, 1),
     layout.TOKEN[0]: (3, 1),
     layout.OPERATION_IDS[0]: (8, 4),
-    layout.DEFERRED[0]: (9, 64),
+    layout.DEFERRED[0]: (9, 16),
 }
 """By kind: the length of the prefix, and how many consecutive prefixes form a group."""
 
@@ -37,6 +37,8 @@ _FIRST: Final = layout.meta_key(b"")
 """The rows before this key describe the store itself."""
 _NAMED: Final = layout.META[0]
 _RANGES: Final = [(max(bytes((kind,)), _FIRST), bytes((kind + 1,))) for kind in GROUPS]
+_CHECKSUM_BYTES: Final = 4
+"""The other values begin with their checksum, or are envelopes that are bound to their key."""
 _BYTES: Final = 8
 _MODULUS: Final = 1 << 8 * _BYTES
 _ONE_ROW: Final = 1 << 32
@@ -57,13 +59,14 @@ class TallyChanges:
         self._start = self._end = b""
 
     def move(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
-        """Count the change of a tallied row. None stands for no row."""
+        """Count the change of a tallied row's stored value. None stands for no row."""
         if not self._start <= key < self._end:
             self._start, self._end = _group(key)
+        covered = None if key[0] == _NAMED else _CHECKSUM_BYTES
         if after is not None:
-            self.by_group[self._start] += _ONE_ROW + crc32(key + after if key[0] == _NAMED else key)
+            self.by_group[self._start] += _ONE_ROW + crc32(key + after[:covered])
         if before is not None:
-            self.by_group[self._start] -= _ONE_ROW + crc32(key + before if key[0] == _NAMED else key)
+            self.by_group[self._start] -= _ONE_ROW + crc32(key + before[:covered])
 
     def write(self, writing: Transaction, position: int) -> None:
         """Update the tallies. The transaction has written the row sum of `position`."""
@@ -129,11 +132,8 @@ def _require(reading: Transaction, start: bytes, end: bytes) -> None:
 
 
 def _count(reading: Transaction, low: bytes, high: bytes, counted: TallyChanges) -> None:
-    cursor, has_values = reading.cursor(), low[0] == _NAMED
-    for key in cursor.iternext(values=False) if cursor.set_range(low) else ():
-        if not low <= key < high:
-            return
-        counted.move(key, None, (reading.get(key) or b"") if has_values else b"")
+    for key, value in _rows(reading, low, high):
+        counted.move(key, None, value)
 
 
 def _rows(reading: Transaction, low: bytes, high: bytes) -> Iterator[Row]:

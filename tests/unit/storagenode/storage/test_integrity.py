@@ -12,7 +12,7 @@ from tests.support.damage.pages import Pages, put_back
 from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store
-from trizone.storagenode.storage.errors import DAMAGE, StoreBroken
+from trizone.storagenode.storage.errors import DAMAGE, StoreBroken, StoreFull
 from trizone.storagenode.storage.integrity import tallies, verified_reads
 from trizone.storagenode.storage.integrity.crash_file import retire_crashing_stores
 from trizone.storagenode.storage.integrity.verification import Verification
@@ -92,6 +92,21 @@ def test_answers_are_wrong_only_without_the_check(store, tmp_path, monkeypatch, 
     assert not gives_a_wrong_answer(store, answers)
     monkeypatch.setattr(owner, check, lambda *_, **__: None)
     assert gives_a_wrong_answer(store, answers)
+
+
+def test_a_change_row_with_the_intact_value_of_another_is_noticed(store):
+    other = store.row(layout.change_key(55))
+    store._environment.write(lambda writing: writing.put(layout.change_key(50), other), list)
+    with pytest.raises(StoreBroken):
+        list(store.rows(layout.change_key(50), layout.change_key(51)))
+
+
+@pytest.mark.parametrize(("quota", "error"), [(None, StoreBroken), (OSError(errno.EDQUOT, "quota"), StoreFull)])
+def test_a_short_write_is_damage_only_if_the_file_can_grow(store, monkeypatch, quota, error):
+    disk = Mock(**{"free.return_value": 1 << 40, "open.return_value.write_at.side_effect": quota})
+    monkeypatch.setattr("trizone.storagenode.storage.single_pages.LocalDisk", lambda: disk)
+    with pytest.raises(error):
+        store._environment.write(Mock(side_effect=lmdb.Error("MDB_SHORT_WRITE")), list)
 
 
 def test_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monkeypatch):
