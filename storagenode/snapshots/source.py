@@ -14,6 +14,7 @@ from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.peers import replica_on
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -87,7 +88,7 @@ class SnapshotSource:
     async def _answer(self, hosted: HostedReplica, request: replication_pb2.SnapshotRequest) -> _Reply:
         sending = self._sending.get(request.partition)
         if sending is None or sending.manifest != request.manifest:
-            sending = await self._begin(hosted, request.position)
+            sending = await self._begin(hosted, request.position, request.from_node)
             if sending is None:
                 if hosted.serving and hosted.held is None and request.position == hosted.next_position:
                     hosted.propose(encode_read({}))  # an idle partition would never reach that position
@@ -115,7 +116,7 @@ class SnapshotSource:
             return _Reply(state=_Reply.PREPARING)
         return _Reply(state=_Reply.CHUNK, manifest=sending.manifest if restarted else b"", chunk=chunk, data=data)
 
-    async def _begin(self, hosted: HostedReplica, position: int) -> _Sending | None:
+    async def _begin(self, hosted: HostedReplica, position: int, node: int) -> _Sending | None:
         """The newest snapshot, if it covers `position` and can be opened."""
         newest: Snapshot | None = self._folder.newest(hosted.partition_id, hosted.replica.replica)
         if newest is None or newest.position < position:
@@ -130,9 +131,11 @@ class SnapshotSource:
         sending = _Sending(reader, encode_manifest(newest.manifest), self._time.now())
         if (before := self._sending.get(hosted.partition_id)) is not None and before.manifest == sending.manifest:
             sending.read_errors = before.read_errors
+        pins = hosted.partition_id in self._trimmer.sending or not _has_logged(hosted, node, newest.position)
         self._close(hosted.partition_id)
         self._sending[hosted.partition_id] = sending
-        self._trimmer.pin(hosted.partition_id, newest.position)
+        if pins:
+            self._trimmer.pin(hosted.partition_id, newest.position)
         return sending
 
     def _close_idle(self) -> None:
@@ -146,6 +149,12 @@ class SnapshotSource:
         if (sending := self._sending.pop(partition, None)) is not None:
             with contextlib.suppress(OSError):
                 sending.reader.close()
+
+
+def _has_logged(hosted: HostedReplica, node: int, position: int) -> bool:
+    """Whether that node's replica follows the log beyond this position, as a damaged or locked one does."""
+    peer = replica_on(hosted, node) if hosted.serving else None
+    return peer is not None and (hosted.replica.match_of(peer) or 0) >= position
 
 
 def _waits_for_state(hosted: HostedReplica) -> bool:

@@ -285,7 +285,7 @@ def test_a_file_that_is_closed_during_a_read_is_not_taken_for_damage(closer):
             if len(calls) == 2 and closer == "idleness":
                 source._close(PARTITION)
             elif len(calls) == 2:
-                await source._begin(transfer.source.fake, 0)
+                await source._begin(transfer.source.fake, 0, NODE)
             return work()
 
         source._executor = Mock(run=slow)
