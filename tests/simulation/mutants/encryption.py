@@ -87,13 +87,15 @@ def sums_over_ciphertext():
     """Each replica's sum matches its own rows, and no other replica's."""
     with (
         patch.object(lmdb_store.LmdbStore, "row_sum", lambda store: _stored_sum(store)),
-        patch.object(scrub.Scrub, "_found", lambda *_: None),
+        patch.object(scrub, "require_intact", lambda *_: None),
     ):
         yield
 
 
 def _stored_sum(store):
-    rows = store._environment.scan(lambda cursor: lmdb_store._upwards(cursor, *layout.row_range(b"", b""), 0))
+    rows = store._environment.scan(
+        lambda reading: lmdb_store.rows_between(reading, *layout.row_range(b"", b""), store._verify)
+    )
     return sum(int.from_bytes(value[codec.HEADER_SIZE :][:8], "little") for _, value in rows)
 
 

@@ -11,8 +11,10 @@ from tests.simulation.mutants.replication import patched
 from tests.simulation.scenarios import founding
 from tests.simulation.scenarios.scenario import Mutate
 from trizone.autoadmin.plans import planner
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.wire.node_pb2 import ReplicaReport
 from trizone.replication.effects import FIRST_EPOCH, HardState
+from trizone.replication.roll_call import RollCall
 from trizone.storagenode.replicas import registry
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -85,17 +87,28 @@ def other_founders_begin_without_a_vote():
         yield
 
 
+@contextmanager
+def _no_counts():
+    """As in the folder of an older release. A count of flushes would reveal the loss too."""
+    with patch.object(FlushCounts, "loss", lambda *_: ""), patch.object(RollCall, "stamp", lambda *_: b""):
+        yield
+
+
 @mutant(founding.first_leader_loses_its_log)
 def store_in_memory_leaves_no_trace():
     """A lost log goes unnoticed while no store has files."""
-    with patch.object(LmdbStores, "has_begun", lambda *_: False), _catalog_lags():
+    with patch.object(LmdbStores, "has_begun", lambda *_: False), _catalog_lags(), _no_counts():
         yield
 
 
 @mutant(founding.first_leader_loses_its_log_and_its_stores_are_discarded)
 def discarded_store_leaves_no_trace():
     """Three failed starts erase the evidence of a lost log."""
-    with patched(LmdbStores, "discard", lambda _: lambda stores, *ids: stores._begun.remove(*ids)), _catalog_lags():
+    with (
+        patched(LmdbStores, "discard", lambda _: lambda stores, *ids: stores._begun.remove(*ids)),
+        _catalog_lags(),
+        _no_counts(),
+    ):
         yield
 
 
