@@ -45,7 +45,7 @@ from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.identity import DowngradeGuard, start_identity
 from trizone.storagenode.local_catalog import LocalCatalog
 from trizone.storagenode.log.damaged_segments import DamagedSegments
-from trizone.storagenode.log.errors import LogContradicted
+from trizone.storagenode.log.errors import LogContradicted, LogError
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.applier import Applier
 from trizone.storagenode.replicas.context import ReplicaContext
@@ -210,8 +210,11 @@ class StorageNode:
             self.tasks.essential(self._stop_when_asked())
             await self.tasks.wait()
             await self._close()
-        except LogContradicted:  # after a power cut the node would not know that those entries are committed
-            await self.witness.forbid_starts()
+        except LogError as error:
+            if isinstance(error, LogContradicted):  # a power cut would make it forget that those entries are committed
+                await self.witness.forbid_starts()
+            with suppress(OSError):  # the stores are not the cause, so repeated starts must not discard them
+                stop_files.record_steady(self._seams.disk, self.settings.data)
             raise
         finally:
             await self.tasks.stop()

@@ -15,7 +15,7 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.identity import Identity
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogForgotten, LogFull
+from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogError, LogForgotten, LogFull
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.space.disk_space import DiskSpace
@@ -88,10 +88,12 @@ async def when_there_is_room(
     def attempt() -> None:
         try:
             work()
-        except (OSError, LogFull, StoreFull) as error:
+        except (OSError, LogError, StoreFull) as error:
             undo()
             with suppress(OSError):
                 stop_files.record_steady(disk, folder)  # three attempts would count as crashes, and discard every store
+            if isinstance(error, LogError) and not isinstance(error, LogFull):
+                raise
             if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
                 raise LogBroken(f"{folder} cannot be opened ({error}): raise the limit on open files") from error
             if isinstance(error, OSError) and not is_out_of_space(error):

@@ -225,7 +225,7 @@ class ReplicatedLog:
         self.writing = True
         try:
             if self.witness is not None and self.witness.has_heard_votes:
-                await self.witness.save()
+                await self.witness.save_votes()
             await self._executor.run(partial(self._write_and_count, write))
         finally:
             self.writing = False

@@ -125,14 +125,14 @@ class LmdbState:
         """Write it in one transaction, which is on the disk when this returns. Raises OSError."""
         try:
             self._with_ballast(partial(self._commit, write))
-        except lmdb.Error as error:
+        except (lmdb.Error, Damaged) as error:
             # After a failed write of its meta page, LMDB refuses every transaction until it is opened again.
             self._close_environment()
             raise OSError(f"the state in {self._directory} cannot be written: {error}") from error
 
     def _commit(self, write: StateWrite) -> None:
         with self._opened().begin(write=True) as transaction:
-            total = sum_of(_records(transaction)) if self._sum is None else self._sum
+            total = _verified_sum(_records(transaction)) if self._sum is None else self._sum
             for first, end in cleared(write):
                 total -= _clear(transaction, first, end)
             for key, value in writes(write):
@@ -155,6 +155,12 @@ class LmdbState:
 
 def _records(transaction: lmdb.Transaction) -> list[tuple[bytes, bytes]]:
     return [(bytes(key), bytes(value)) for key, value in transaction.cursor()]
+
+
+def _verified_sum(records: list[tuple[bytes, bytes]]) -> int:
+    """A new sum over damaged records would hide the damage. Raises Damaged."""
+    read(records)
+    return sum_of(records)
 
 
 def _clear(transaction: lmdb.Transaction, first: bytes, end: bytes) -> int:

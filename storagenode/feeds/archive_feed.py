@@ -73,11 +73,13 @@ class ArchiveFeeds:
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from)
             rows.busy, feed.verification = self._is_busy(), None
+            hosted.unverified_copies.add(feed)
         elif request.verify:
             feed.verification = feed.verification or Verification(hosted.store)
             rows = storage_pb2.ArchiveRows(verifying=not feed.verification.step(), busy=self._is_busy())
             if not rows.verifying:
                 feed.verification = None
+                hosted.unverified_copies.discard(feed)
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end

@@ -38,6 +38,7 @@ class Backfill:
         if self._round_end is None:
             if (entry := self._feed.fill_step(fill._replace(through=self.through))) is None:
                 return None
+            self._feed.hosted.unverified_copies.add(self)
             touch = decode_touch(entry)
             self.through, self._items = touch.through, self._items + len(touch.keys)
             if touch.done or self._items >= max(ROUND_ITEMS_MIN, self._feed.hosted.partition.applied.items / ROUNDS):
@@ -53,5 +54,6 @@ class Backfill:
         self._verification = self._verification or Verification(self._feed.hosted.store)
         if not self._verification.step():
             return None
+        self._feed.hosted.unverified_copies.discard(self)
         last, self._round_end, self._verification, self._items = self._round_end, None, None, 0
         return encode_touch(last.index, (), last.through, done=last.done)

@@ -141,7 +141,7 @@ class Flusher:
             batch = self._log.take()
             self._started_at = began = self._clock.boottime()
             if self._witness is not None and self._witness.has_heard_votes:
-                await asyncio.gather(self._write(batch), self._witness.save())
+                await asyncio.gather(self._write(batch), self._witness.save_votes())
             else:
                 await self._write(batch)
             self._log.written(batch)

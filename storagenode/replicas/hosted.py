@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from weakref import WeakSet
 
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import common_pb2, node_pb2
@@ -66,6 +67,8 @@ class HostedReplica:
         self.meter = self.partition.items.meter = context.meters.of(partition_id, table_id)
         self.wanted_schema: Table | None = None
         self.dropped = False
+        self.unverified_copies: WeakSet[object] = WeakSet()
+        """They have read the store and have yet to verify it, so compaction must not replace its file."""
         self.fetching = False
         """Whether a snapshot is being fetched, even in vain. One of its own could then get the same files."""
         self.led_epoch = 0  # the last epoch in which it led

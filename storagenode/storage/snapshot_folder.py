@@ -232,6 +232,15 @@ class SnapshotFolder:
         if not self._found.get((partition, replica)):
             self._found.pop((partition, replica), None)
 
+    def move_out(self, snapshot: Snapshot, folder: str) -> None:
+        """Move a snapshot's files to another folder of the same disk, for an operator."""
+        self._of(snapshot.partition, snapshot.replica).remove(snapshot)
+        self._disk.make_directory(folder)
+        for name in (snapshot.name + _DATA, snapshot.name + _MANIFEST):
+            self._disk.rename(f"{self._folder}/{name}", f"{folder}/{name}")
+        self._disk.sync_directory(folder)
+        self._disk.sync_directory(self._folder)
+
     def remove(self, snapshot: Snapshot) -> None:
         """Remove a snapshot: its manifest first, then its data. Safe to repeat."""
         try:

@@ -4,9 +4,9 @@
 write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. Each run
 follows this order:
 
-1. `last_stop`: unless the result is `trusted`, discard every environment first.
-2. `forget_clean`, then open the log, which truncates a torn last batch. A process killed here leaves the old boot id,
-   so the next run repeats the step.
+1. `last_stop`, then read the log. If that is complete and the stop is not `trusted`, discard every environment.
+2. `forget_clean`, then truncate a torn last batch of the log. A process killed here leaves the old boot id, so the next
+   run repeats the step.
 3. `record_running`: from here on, environments may hold unsynced data.
 4. Serve.
 5. Sync every environment, and call `record_clean` only if all succeeded.

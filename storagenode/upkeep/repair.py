@@ -89,8 +89,9 @@ class Repairs:
                     continue
                 await self._let_another_lead(hosted, offered)
                 try:
-                    if await self._from_own(hosted) or await self._from_another(hosted):
-                        continue  # new damage may have been found since
+                    is_rebuilt = await self._from_own(hosted) or await self._from_another(hosted)
+                    if is_rebuilt and (hosted.dropped or not hosted.health.is_damaged):  # else the damage is new
+                        break
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):
                         raise

@@ -9,6 +9,7 @@ needs an explicit order that names the partition and replica.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -25,8 +26,10 @@ from trizone.storagenode.identity import FILE_NAME, Identity
 from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import founding_membership, log_summary
 from trizone.storagenode.storage.stop_files import LastStop
+from trizone.storagenode.storage.store import StoreBroken, Stores
 
 AHEAD: Final = 1_000
 """Added to the survivor's epoch and membership version, to exceed those of the lost replicas."""
@@ -56,7 +59,7 @@ class Survivor:
 class StoppedNode:
     """The log of a stopped node, opened only for recovery. The caller must hold the folder's lock."""
 
-    def __init__(self, disk: Disk, data: str, segment_bytes: int) -> None:
+    def __init__(self, disk: Disk, data: str, segment_bytes: int, *, may_have_lost: bool = False) -> None:
         """Raises RecoveryRefused, LogError, OSError."""
         self._disk, self._data = disk, data
         content = read_file(disk, f"{data}/{FILE_NAME}")
@@ -67,7 +70,8 @@ class StoppedNode:
         self._stop = stop_files.last_stop(disk, data)
 
         def before_writing(flushes: int) -> None:
-            if evidence := FlushCounts(disk, data).loss(identity.node, identity.counted(flushes)):
+            evidence = FlushCounts(disk, data).loss(identity.node, identity.counted(flushes))
+            if evidence and not may_have_lost:
                 raise RecoveryRefused(f"This node has forgotten writes ({evidence}): only --accept-loss lets it go on.")
             stop_files.forget_clean(disk, data)
 
@@ -109,6 +113,24 @@ class StoppedNode:
             self._log.written(batch)
         save_healths(self._disk, self._data, healths)
 
+    def set_aside_newer_states(self, stores: Stores) -> list[int]:
+        """Move away the stores and snapshots that are ahead of the log, and return their partitions.
+
+        The node could not start with them. Stores go to the trash, and snapshots to the folder `forgotten`.
+        """
+        ends = {(each.partition, each.replica): each.last_position for each in self._found.values()}
+        snapshots, newer = SnapshotFolder(self._disk, f"{self._data}/snapshots"), set()
+        snapshots.open()
+        for ids in stores.existing():
+            if ids not in ends or (self._stop.trusted and _applied(stores, *ids) > ends[ids]):
+                stores.retire(*ids)
+                newer.add(ids[0])
+        for ids, end in ends.items():
+            for snapshot in [each for each in snapshots.all(*ids) if each.own and each.position > end]:
+                snapshots.move_out(snapshot, f"{self._data}/forgotten")
+                newer.add(ids[0])
+        return sorted(newer)
+
     def _checked(self, partition: int, replica: int) -> Survivor:
         found = self._found.get(partition)
         if found is None or found.replica != replica:
@@ -129,6 +151,13 @@ class StoppedNode:
         self._log.close()
         if self._stop is LastStop.CLEAN:
             stop_files.record_clean(self._disk, self._data)
+
+
+def _applied(stores: Stores, partition: int, replica: int) -> int:
+    """0 for a damaged store, which the node sets aside by itself."""
+    with suppress(StoreBroken), closing(stores.open(partition, replica)) as store:
+        return store.applied().position
+    return 0
 
 
 def _survivor(found: RecoveredReplica) -> Survivor:

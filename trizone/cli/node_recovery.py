@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -17,10 +18,13 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.local.data_directory import DataDirectory
+from trizone.local.terminal import counted
 from trizone.storagenode.catalog_copy import load_catalog
 from trizone.storagenode.data_folder import FolderError, take_folder
 from trizone.storagenode.identity import IdentityError, accept_loss
 from trizone.storagenode.log.errors import LogError
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.store import StoreError
 from trizone.storagenode.upkeep.unsafe_recovery import RecoveryRefused, StoppedNode, Survivor, risk
 
 WARNING = (
@@ -40,38 +44,40 @@ JOURNAL_WARNING = (
 def recover(arguments: argparse.Namespace) -> int:
     """Show what the node holds or, with --partition and --unsafe, make these replicas lead alone."""
     settings = _settings(arguments.data, arguments.config, arguments.node)
-    if arguments.accept_loss:
-        _accept_loss(settings, unsafe=arguments.unsafe)
-        if not arguments.partition:
-            return 0
-    with _stopped(settings) as node:
-        topology = load_catalog(LocalDisk(), settings.data)
+    orders = [_order(text) for text in arguments.partition or ()]
+    if arguments.accept_loss and not arguments.unsafe:  # opening the log would cut off its damaged end
+        _warn_of_journals(load_catalog(LocalDisk(), settings.data))
+        raise CommandError(LOSS_WARNING, code=1)
+    with _stopped(settings, may_have_lost=arguments.accept_loss) as (node, folder):
+        topology = load_catalog(LocalDisk(), folder)
         survivors = node.survivors()
-        if not arguments.partition:
+        if not (orders or arguments.accept_loss):
             for survivor in survivors:
                 print(_line(survivor, topology))
             return 0
-        orders = [_order(text) for text in arguments.partition]
         for survivor in survivors:
             if (survivor.partition, survivor.replica) in orders:
                 print(risk(survivor, lambda each: _name(topology, each)), file=sys.stderr)
-        if strong := _strong_tables(topology):
-            print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
+        _warn_of_journals(topology)
         node.check(orders)
         if not arguments.unsafe:
             raise CommandError(WARNING, code=1)
-        node.lead_alone(orders)
-    print(f"{len(orders)} partitions go on with this node's replicas once node {settings.name} is started.")
+        if arguments.accept_loss:
+            _accept_loss(node, folder, settings)
+        if orders:
+            node.lead_alone(orders)
+            print(f"{len(orders)} partitions go on with this node's replicas once node {settings.name} is started.")
     return 0
 
 
-def _accept_loss(settings: StorageNodeSettings, *, unsafe: bool) -> None:
-    with _locked(settings) as folder:
-        if strong := _strong_tables(load_catalog(LocalDisk(), folder)):
-            print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
-        if not unsafe:
-            raise CommandError(LOSS_WARNING, code=1)
-        accept_loss(LocalDisk(), folder, settings.cluster_id)
+def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) -> None:
+    disk = LocalDisk()
+    if newer := node.set_aside_newer_states(LmdbStores(disk, f"{folder}/partitions", f"{folder}/trash", time.time)):
+        print(
+            f"The stores or snapshots of {counted(len(newer), 'partition')} were newer than the log. They are now in "
+            f"{folder}/trash, which the node empties after a day, or in {folder}/forgotten."
+        )
+    accept_loss(disk, folder, settings.cluster_id)
     print(f"Node {settings.name} votes again with the data that it has, once it is started.")
 
 
@@ -87,15 +93,8 @@ def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSetting
 
 
 @contextmanager
-def _stopped(settings: StorageNodeSettings) -> Iterator[StoppedNode]:
-    """Open the stopped node and keep it from starting. Raises CommandError."""
-    with _locked(settings) as folder, closing(StoppedNode(LocalDisk(), folder, settings.log_segment_bytes)) as node:
-        yield node
-
-
-@contextmanager
-def _locked(settings: StorageNodeSettings) -> Iterator[str]:
-    """Hold the lock of the node's folder, and give its path. Raises CommandError."""
+def _stopped(settings: StorageNodeSettings, *, may_have_lost: bool) -> Iterator[tuple[StoppedNode, str]]:
+    """Open the stopped node and keep it from starting. Also gives its folder. Raises CommandError."""
     if not Path(settings.data).is_dir():
         raise CommandError(f"There is no data directory {settings.data}.")
     try:
@@ -103,16 +102,20 @@ def _locked(settings: StorageNodeSettings) -> Iterator[str]:
     except FolderError as error:
         raise CommandError(f"{error} Stop the node first.", code=1) from None
     try:
-        yield taken.settings.data
-    except (RecoveryRefused, IdentityError, LogError, OSError) as error:
+        folder = taken.settings.data
+        node = StoppedNode(LocalDisk(), folder, settings.log_segment_bytes, may_have_lost=may_have_lost)
+        with closing(node):
+            yield node, folder
+    except (RecoveryRefused, IdentityError, LogError, StoreError, OSError) as error:
         raise CommandError(f"{str(error).rstrip('.')}.", code=1) from None
     finally:
         os.close(taken.lock)
 
 
-def _strong_tables(topology: Topology) -> list[str]:
+def _warn_of_journals(topology: Topology) -> None:
     names = {each.table.name for each in topology.tables.values() if each.table.journal and not each.table.index_of}
-    return sorted(names | witnessed_names(topology))
+    if strong := sorted(names | witnessed_names(topology)):
+        print(JOURNAL_WARNING.format(", ".join(strong)), file=sys.stderr)
 
 
 def _order(text: str) -> tuple[int, int]:

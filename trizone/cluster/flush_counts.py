@@ -106,14 +106,22 @@ class Witness:
         self._evidence = ""
         self._proved = asyncio.Event()
 
-    async def save(self) -> None:
-        """Save the counts, if any has changed. After an error the next call tries again."""
-        self.has_heard_votes = False
+    async def save(self) -> bool:
+        """Save the counts, if any has changed. Returns False after an error; the next call tries again."""
         flushes, heard = self.roll_call.flushes, self.roll_call.heard
         if flushes != self._saved_flushes or heard != self._counts.heard:
-            with suppress(OSError):
+            try:
                 await self._executor.run(partial(self._counts.save, dict(heard)))
-                self._saved_flushes = flushes
+            except OSError:
+                return False
+            self._saved_flushes = flushes
+        return True
+
+    async def save_votes(self) -> None:
+        """Save the counts for a flush. A periodic save does not replace this, because no flush waits for it."""
+        self.has_heard_votes = False
+        if not await self.save():
+            self.has_heard_votes = True
 
     async def run_saving(self) -> None:
         """Save the counts until cancelled."""

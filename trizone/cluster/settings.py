@@ -335,6 +335,8 @@ class RouterSettings(Settings, frozen=True, kw_only=True, forbid_unknown_fields=
     page_origins: tuple[Annotated[str, Meta(pattern=ORIGIN)], ...] = ()
     """Origins that browsers may call from (CORS), or "*" for all. Local pages are always allowed, and all pages if
     `auth` is "enforce"."""
+    root_status: Literal[200, 400] = 200
+    """The status of `GET /`. Tools that were written for DynamoDB Local wait for 400."""
     regions: tuple[Text, ...] = ()
     """The regions that global tables may have replicas in, this one included. Empty: there are no global tables."""
     replicators: tuple[Address, ...] = ()
@@ -479,5 +481,5 @@ def format_settings(settings: Settings) -> bytes:
     lines = []
     for name, value in msgspec.structs.asdict(settings).items():
         # JSON's texts, numbers and arrays of texts are also TOML's.
-        lines.append(name.encode() + b" = " + msgspec.json.encode(value))
+        lines.append(name.encode() + b" = " + (b"inf" if value == float("inf") else msgspec.json.encode(value)))
     return b"\n".join(lines) + b"\n"

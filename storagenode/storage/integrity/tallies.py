@@ -15,6 +15,7 @@ import struct
 from collections import defaultdict
 from collections.abc import Generator, Iterator
 from contextlib import closing
+from itertools import islice
 from typing import Final
 
 from trizone.dynamo.checksum import crc32
@@ -32,6 +33,7 @@ GROUPS: Final = {
     layout.DEFERRED[0]: (9, 16),
 }
 """By kind: the length of the prefix, and how many consecutive prefixes form a group."""
+GROUPS_IN_MEMORY_MAX: Final = 10_000
 
 _FIRST: Final = layout.meta_key(b"")
 """The rows before this key describe the store itself."""
@@ -92,11 +94,17 @@ def are_current(reading: Transaction, position: int) -> bool:
 
 def tally_again(writing: Transaction, position: int) -> None:
     """Replace all tallies."""
+    while old := list(islice(_rows(writing, layout.TALLY, layout.TALLY + b"\xff"), GROUPS_IN_MEMORY_MAX)):
+        for key, _ in old:
+            if not writing.delete(key):
+                raise StoreBroken(_MISMATCH)
     counted = TallyChanges()
     for low, high in _RANGES:
-        _count(writing, low, high, counted)
-    for key, _ in list(_rows(writing, layout.TALLY, layout.TALLY + b"\xff")):
-        writing.delete(key)
+        for key, value in _rows(writing, low, high):
+            counted.move(key, None, value)
+            if len(counted.by_group) >= GROUPS_IN_MEMORY_MAX:
+                counted.write(writing, position)
+                counted = TallyChanges()
     counted.write(writing, position)
 
 
@@ -125,15 +133,11 @@ def _require(reading: Transaction, start: bytes, end: bytes) -> None:
     for kind_start, kind_end in _RANGES:
         if start < kind_end and kind_start < end:
             low, high, counted = max(start, kind_start), min(end, kind_end), TallyChanges()
-            _count(reading, low, high, counted)
+            for key, value in _rows(reading, low, high):
+                counted.move(key, None, value)
             rows = _rows(reading, layout.TALLY + low, layout.TALLY + high)
             if counted.by_group != {key[len(layout.TALLY) :]: int.from_bytes(value, "little") for key, value in rows}:
                 raise StoreBroken(_MISMATCH)
-
-
-def _count(reading: Transaction, low: bytes, high: bytes, counted: TallyChanges) -> None:
-    for key, value in _rows(reading, low, high):
-        counted.move(key, None, value)
 
 
 def _rows(reading: Transaction, low: bytes, high: bytes) -> Iterator[Row]:

@@ -12,6 +12,8 @@ from tests.chaos.harness.deployment import CURRENT
 from tests.chaos.harness.real_cluster import until
 from tests.support.damage import logs, pages
 from tests.support.damage.pages import WRONG_UNTIL_SCRUB, Pages, damaged, put_back
+from tests.support.endpoint import new_table
+from tests.support.launching import finished
 from trizone.cluster.process import EXIT_CANNOT_START
 
 OLDER_FOLDER = "folder: older"
@@ -32,7 +34,9 @@ ALL += [(damage, ADMIN, False) for damage in pages.DAMAGES if "overflow" not in 
 def damage_pages(folder, older, pattern, damage, random):
     (path,) = folder.glob(pattern)
     before = Pages((older / path.relative_to(folder)).read_bytes())
-    put_back(path, damaged(Pages(path.read_bytes()), before, damage, random))
+    content = path.read_bytes()
+    attempts = (damaged(Pages(content), before, damage, random) for _ in range(100))
+    put_back(path, next(each for each in attempts if each != content))
 
 
 async def cut_power_and_damage_log(cluster, victim, holder, older, damage, random):
@@ -60,6 +64,9 @@ async def trial(cluster, damage, role, third_lags):
     partition, random = await cluster.in_step(), Random(f"{damage} {role}")
     follower, third = (name for name in NODES if name != partition.leader)
     victim, holder = (partition.leader, follower) if role == "leader" else (follower, partition.leader)
+    if role == ADMIN and "filler0" not in (await cluster.http.call("ListTables", {}))["TableNames"]:
+        for number in range(12):  # its store needs several pages
+            await cluster.http.call("CreateTable", new_table(f"filler{number}", "id:S"))
     older = cluster.copy_of(ADMIN if role == ADMIN else victim)
     await cluster.put(range(240, 250), "c")
     if damage == OLDER_FOLDER:
@@ -79,6 +86,7 @@ async def trial(cluster, damage, role, third_lags):
     await cluster.revive()
     cluster.spawn(CURRENT, *(name for name, process in cluster.processes.items() if process.poll() in (0, -9)))
     was_right = await cluster.reads_are_right()
+    await cluster.put(range(260, 270), "e")  # only a write meets a damaged free list
     await scrubbed(cluster, victim)
     await cluster.in_step()
     assert await cluster.reads_are_right()
@@ -120,3 +128,26 @@ async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
             outcomes[outcome] += 1
     report.say(f"{len(trials)} damages: {dict(outcomes)}")
     assert outcomes.keys() >= {"repaired", "repaired after a crash", "waiting"}
+
+
+@pytest.mark.slow
+async def test_an_operator_can_start_a_node_whose_log_is_older_than_its_store(tmp_path):
+    async with damaged_cluster(tmp_path) as cluster:
+        await cluster.new_table()
+        await cluster.put(range(100), "a")
+        older, folder = cluster.copy_of("a"), cluster.data / "a"
+        await cluster.put(range(100, 110), "b")
+        await cluster.in_step()
+        cluster.kill(*NODES)
+        shutil.rmtree(folder / "log")
+        (older / "log").rename(folder / "log")
+        command = ("node", "recover", "a", "--config", str(cluster.data / "config/a.toml"), "--accept-loss")
+        identity = (folder / "identity.json").read_bytes()
+        assert "Nothing was changed" in finished(*command).stderr
+        assert "no replica 2" in finished(*command, "--unsafe", "--partition", "1=2").stderr
+        assert (folder / "identity.json").read_bytes() == identity
+        assert "1 partition were newer" in finished(*command, "--unsafe").stdout
+        cluster.spawn(CURRENT, *NODES)
+        await cluster.in_step()
+        assert await cluster.reads_are_right()
+        assert (cluster.exits, len(list(folder.glob("trash/*")))) == ([], 1)

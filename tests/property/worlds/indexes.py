@@ -102,6 +102,7 @@ class Leader:
     wanted_schema = None
 
     def __init__(self, id_: int, log: Log, epoch: int) -> None:
+        self.unverified_copies: set[object] = set()
         self.partition_id = id_
         self.log = log
         self.table_id = BASE

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -11,6 +12,7 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
+from tests.simulation.faults.lost_writes import roll_back
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster, folder_for
@@ -161,6 +163,24 @@ def test_a_lost_nodes_replicas_are_made_anew(restarts: bool) -> None:
         assert await made.cluster.until(lambda: full_voters(made) == [3, 3, 3], MOVE_SECONDS), made.told()
         assert await made.cluster.until(lambda: not log_replicas(made), MOVE_SECONDS), made.told()
         await made.right()
+
+    run((1, 3, 1), story, seed=4)
+
+
+def test_a_log_replica_that_has_forgotten_writes_does_not_vote() -> None:
+    async def story(made: MovingCluster) -> None:
+        await made.write(300)
+        await made.node("node-b").crash()
+        assert await made.cluster.until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
+        stand_in = log_replicas(made)[0]
+        victim = next(member for member in made.cluster.nodes if stand_in in made.hosted(member.name))
+        older = deepcopy(victim.disk)
+        await made.write(20)
+        await victim.crash()
+        roll_back(victim, older)
+        victim.start()
+        assert await made.cluster.until(lambda: victim.down, 3)
+        await made.check_items()
 
     run((1, 3, 1), story, seed=4)
 

@@ -16,13 +16,17 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, lose_newest_writes, run_case
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
-from trizone.cluster.flush_counts import FlushCounts
+from trizone.autoadmin.consensus.witness import MemberWitness
+from trizone.cluster.flush_counts import FlushCounts, Witness
+from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.files import read_file
 from trizone.replication.election import Doubt
 from trizone.replication.roll_call import RollCall
 from trizone.storagenode.identity import accept_loss
 from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replicas import peers
 from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
 
 MUTANTS = {
     "own count is ignored": (FlushCounts, "loss", "", Case("last frame: body flipped", "own count")),
@@ -116,12 +120,17 @@ def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writ
     run(4, story, in_memory=True)
 
 
-def test_a_node_that_has_lost_its_log_keeps_its_stores():
+@pytest.mark.parametrize("has_count", [True, False])
+def test_a_node_that_has_lost_its_log_keeps_its_stores(has_count):
     async def story(world):
         victim, _, _ = await lose_newest_writes(world, Case("last frame: truncated", "own count", power_lost=False))
-        victim.disk.mounts += 1
-        victim.start()
-        assert await world.cluster.until(lambda: victim.down, 3)
+        if has_count:
+            victim.disk.mounts += 1
+        for _ in range(UNSTEADY_MAX + 2):
+            if not has_count and victim.disk.exists("data/flushes"):
+                victim.disk.remove("data/flushes")
+            victim.start()
+            assert await world.cluster.until(lambda: victim.down, 3)
         (ids,) = victim.memory_stores.existing()
         assert victim.memory_stores.open(*ids).applied().items == len(world.acknowledged)
 
@@ -176,6 +185,48 @@ def test_a_cluster_whose_disks_are_all_restored_starts(is_one_moment):
     run(7, story, in_memory=True)
 
 
+def test_a_new_leader_has_saved_the_count_of_its_voter():
+    async def story(world):
+        await world.start()
+        await world.node(leader(world)).crash()
+        assert await world.cluster.until(lambda: any(node.leads for node in world.cluster.nodes), 10)
+        await world.write(1)
+        winner = world.node(leader(world))
+        (voter,) = (each.node.identity.node for each in world.cluster.nodes if each.up and each is not winner)
+        await winner.crash(power_lost=True)
+        assert FlushCounts(winner.disk, "data").heard.get(voter)
+
+    with patch("trizone.cluster.flush_counts.SAVE_SECONDS", 1000):
+        run(10, story, in_memory=True)
+
+
+async def test_a_periodic_or_failed_save_does_not_release_a_flush_from_saving():
+    witness = Witness(1, 1, 0, counts := FlushCounts(), InlineExecutor())
+    witness.roll_call.heard[2], witness.has_heard_votes = (1, 5), True
+    with patch.object(counts, "save", side_effect=OSError):
+        await witness.save_votes()
+    await witness.save()
+    assert witness.has_heard_votes
+    await witness.save_votes()
+    assert not witness.has_heard_votes
+
+
+def test_a_restarted_member_acknowledges_nothing_while_a_witness_is_absent():
+    async def story():
+        world = AutoAdmins(11)
+        await world.start()
+        restarted, absent = (member for member in world.cluster.auto_admins if member is not world.leader())
+        await asyncio.gather(restarted.crash(), absent.crash())
+        restarted.start()
+        began = asyncio.get_running_loop().time()
+        await world.create()
+        seconds = asyncio.get_running_loop().time() - began
+        await world.cluster.close()
+        assert seconds >= 4
+
+    run_virtual(story())
+
+
 @pytest.mark.parametrize("is_witnessed", [True, False])
 def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed):
     async def story():
@@ -202,6 +253,28 @@ def test_a_member_of_auto_admin_with_an_older_state_costs_no_table(is_witnessed)
         await world.cluster.close()
 
     run_virtual(story())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "method", "result", "test", "arguments"),
+    [
+        (
+            RollCall,
+            "admits",
+            True,
+            test_a_restarted_follower_acknowledges_nothing_while_a_witness_is_absent_and_says_so,
+            (),
+        ),
+        (RollCall, "_compare", None, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (True,)),
+        (Doubt, "holds", False, test_a_member_of_auto_admin_with_an_older_state_costs_no_table, (False,)),
+        (MemberWitness, "admits", True, test_a_restarted_member_acknowledges_nothing_while_a_witness_is_absent, ()),
+        (peers, "is_binding_vote", False, test_a_new_leader_has_saved_the_count_of_its_voter, ()),
+    ],
+)
+def test_a_broken_wait_or_witness_is_found(owner, method, result, test, arguments):
+    with patch.object(owner, method, lambda *_: result), pytest.raises(AssertionError):
+        test(*arguments)
 
 
 def test_a_node_with_a_damaged_id_does_not_escape_its_witnesses():

@@ -8,8 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.health_file import HealthFile
 from trizone.storagenode.replica_reports import trouble_of
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
@@ -196,5 +198,51 @@ def test_an_export_fails_if_its_source_is_damaged_after_the_first_check():
 
         hosted.partition.query_slice = damage_and_read
         assert "damaged during the export" in (await export(world))["FailureMessage"]
+
+    run(1, story)
+
+
+@pytest.mark.parametrize("story", [a_new_index_has_every_item, a_backup_has_every_item])
+def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(story, monkeypatch):
+    """The intact snapshot is ready to replace the store between the copy's read and its verification."""
+    step, prepare, waiting, compacted = Verification.step, filled, asyncio.Event(), []
+
+    async def filled_and_compacting(world, role):
+        member, hosted = await prepare(world, role)
+        snapshot = await (copier := member.node.snapshots.copier)._take(hosted)
+
+        async def compact():
+            await waiting.wait()
+            compacted.append(await copier._compact(hosted, snapshot))
+
+        world.cluster.start_work(compact())
+        return member, hosted
+
+    def held_step(verification):
+        waiting.set()
+        return bool(compacted) and step(verification)
+
+    monkeypatch.setitem(globals(), "filled", filled_and_compacting)
+    monkeypatch.setattr(Verification, "step", held_step)
+    monkeypatch.setattr(
+        ReaderLoop,
+        "wake",
+        lambda loop, hosted, wake=ReaderLoop.wake: asyncio.get_running_loop().call_later(0.001, wake, loop, hosted),
+    )
+    run(1, story)
+    assert compacted
+
+
+def test_the_children_of_a_split_have_every_item():
+    async def story(world):
+        _, hosted = await filled(world, leader)
+        hide_a_row(hosted)
+        for attempt in range(5):
+            await order_split(world.cluster, f"job-{attempt}", hosted.table_id, hosted.partition_id, b"")
+            await asyncio.sleep(10)
+        assert len(world.cluster.nodes[0].node.topology.partitions_of(hosted.table_id)) == 2
+        await world.settle()
+        await world.check_items()
+        world.check()
 
     run(1, story)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import tomllib
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from trizone.__main__ import main
 from trizone.client.router_client import signed_headers
 from trizone.cluster.configuration import parse_settings
-from trizone.cluster.settings import RouterSettings, SettingsError
+from trizone.cluster.settings import RouterSettings, SettingsError, StorageNodeSettings, format_settings
 from trizone.errors import CommandError, SetupError
 from trizone.launcher.composition import overridden
 from trizone.launcher.logs import show_logs
@@ -80,3 +81,10 @@ def test_logs_are_chosen_by_region(tmp_path, capsys, name, shown):
             (region.logs / f"{process}.log").write_text("line\n")
     show_logs(regions, [name], 10, follow=False)
     assert capsys.readouterr().out.split()[::2] == shown
+
+
+def test_the_endless_roll_call_reaches_a_nodes_settings_file():
+    settings = overridden(
+        StorageNodeSettings(cluster_id="c", name="a", zone="a", data="a"), {"roll_call_seconds": "inf"}
+    )
+    assert tomllib.loads(format_settings(settings).decode())["roll_call_seconds"] == float("inf")

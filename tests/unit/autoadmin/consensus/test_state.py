@@ -274,3 +274,13 @@ def test_a_damaged_page_is_refused_with_the_remedy(tmp_path):
     path.write_bytes(damaged(pages, pages, "leaf: zeroed", Random(1)))
     with pytest.raises(StateError, match="move the folder"):
         LmdbState(str(tmp_path))
+
+
+def test_a_write_after_a_failed_one_does_not_vouch_for_damaged_records(tmp_path):
+    with closing(LmdbState(str(tmp_path))) as store:
+        store.write(StateWrite(_at(0), _entries(1, 3, 1)))
+        with store._opened().begin(write=True) as writing:
+            writing.delete(max(key for key, _ in writing.cursor() if key.endswith(b"\3")))
+        store._close_environment()
+        with pytest.raises(OSError, match="records are missing"):
+            store.write(StateWrite(_at(0), ()))

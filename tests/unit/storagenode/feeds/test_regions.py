@@ -49,6 +49,7 @@ class Hosted:
     wanted_schema = None
 
     def __init__(self, **members: Any) -> None:
+        self.unverified_copies: set[object] = set()
         self.__dict__.update(members)
 
 

@@ -120,6 +120,7 @@ def test_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monk
 
 
 def test_a_store_that_an_older_release_has_written_to_is_tallied_again(tmp_path, monkeypatch):
+    monkeypatch.setattr(tallies, "GROUPS_IN_MEMORY_MAX", 3)
     with filled(LmdbStore(str(tmp_path), 1, 1)) as store, monkeypatch.context() as older:
         older.setattr(tallies.TallyChanges, "write", lambda *_: None)
         batch = batch_at(WRITES + 1)
