@@ -82,6 +82,12 @@ class FaultController:
             self._tasks.cancel()
         await self._tasks.stop()
 
+    async def forget_all(self) -> list[FaultStatus]:
+        """End all faults, and return those that were set since the previous call."""
+        await self._perform(messages.FaultCommand(self._cluster_id, messages.ClearFaults(None)))
+        ended, self._ended = self._ended, {}
+        return list(map(self._status, ended.values()))
+
     async def _serve_command(self, message: bytes) -> bytes:
         try:
             entries = await self._perform(msgspec.json.decode(message, type=messages.FaultCommand))

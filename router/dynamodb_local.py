@@ -1,4 +1,4 @@
-"""What a router that the container image started does for clients that expect DynamoDB Local."""
+"""What a router does in the container image, or with `root_status = 400`, for clients that expect DynamoDB Local."""
 
 from __future__ import annotations
 

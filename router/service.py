@@ -18,7 +18,7 @@ from trizone.cluster.net.listener import Listener, bind
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.objects.storage import ConfiguredStorage, ObjectStorage
 from trizone.cluster.requests.executor import REQUEST_TIME_MAX
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.runtime.image import IMITATES, PLAIN
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.cluster.runtime.random_source import RandomSource
@@ -94,11 +94,13 @@ class Router:
         lazy: bool = False,
         image_start: str = "",
         unlock: Unlock | None = None,
+        replies: UnsentReplies | None = None,
     ) -> None:
         """`keyring` decrypts the secrets of the catalog's users. `known_keys` come from the credentials file.
 
         A `lazy` router imports an operation or a job's code when it first needs it, which delays other requests.
         `image_start` is how the container image started it, if it did (`cluster.runtime.image`).
+        `replies` are those of another HTTP server that adds requests to `queue`.
         """
         self._settings = settings
         self._fault_agent = FaultAgent(settings, transport)
@@ -120,7 +122,7 @@ class Router:
         if settings.cache_secret_access_key:
             known_keys += (cache_user(settings.cache_secret_access_key),)
         self._tasks, self._background = Tasks(), Tasks()
-        self.guard = self._make_guard(keyring, known_keys, clock)
+        self.guard = self._make_guard(keyring, known_keys, real_clock(clock))
         self.faults = RouterFaults(self._fault_agent, self.catalog, self.executor, operations, clock, transport)
         storage = storage or ConfiguredStorage(settings)
         self._storage, self._random = storage, random
@@ -149,6 +151,7 @@ class Router:
         )
         statuses = status_routes(settings, transport, self.catalog)
         routes = (self.faults.route, self.hot_keys.route, trigger_route(self.triggers), *statuses, *commands)
+        keeps_root = image_start in ("", PLAIN) and settings.root_status == 200
         self._gateway = Gateway(
             apis,
             context,
@@ -156,8 +159,9 @@ class Router:
             observer=self.requests,
             faults=self.faults,
             admin_routes=(*routes, dax_route(context, self.guard)),
-            amend_plain=partial(health_answer, keeps_root=image_start == PLAIN) if image_start else None,
+            amend_plain=partial(health_answer, keeps_root=keeps_root) if image_start or not keeps_root else None,
         )
+        self.abandon = self._gateway.abandon
         watches_keys = image_start in (PLAIN, IMITATES) and self.guard is None
         self.limits = Limits(
             connections=settings.connections_max,
@@ -166,7 +170,7 @@ class Router:
         )
         # Where every request is signed by a user, a page can do nothing that its user may not.
         cross_origin = CrossOrigin([ANY] if settings.auth == "enforce" else settings.page_origins)
-        self.replies = UnsentReplies()
+        self.replies = replies or UnsentReplies()
         wait_seconds = WAIT_SHARE * min(settings.retry_seconds, REQUEST_TIME_MAX)
         self.queue = RequestQueue(
             cross_origin.guarding(watching_keys(self._gateway.handle) if watches_keys else self._gateway.handle),
@@ -179,7 +183,7 @@ class Router:
         )
         self._http = HttpServer(
             self.queue.add,
-            clock,
+            real_clock(clock),
             headers_max=settings.max_headers,
             body_max=settings.max_body,
             request_seconds=settings.request_seconds,
@@ -188,7 +192,7 @@ class Router:
             limits=self.limits,
             wait_seconds=wait_seconds,
             replies=self.replies,
-            abandon=self._gateway.abandon,
+            abandon=self.abandon,
             cross_origin=cross_origin,
         )
         self.intake = self._http.intake

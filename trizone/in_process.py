@@ -26,6 +26,7 @@ from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.configuration import ADVISE_VARIABLE, implied_by, problem_text
 from trizone.cluster.ids import zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork
+from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import (
     LOG_SEGMENT_BYTES_MIN,
@@ -40,7 +41,9 @@ from trizone.cluster.system.sockets import hold_port
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
+from trizone.launcher.advancing import advance_clock
 from trizone.launcher.services import KEY_SETTINGS, Services
+from trizone.local import own_clusters
 from trizone.local.temporary import temporary_folder
 
 if TYPE_CHECKING:
@@ -159,6 +162,8 @@ class Cluster:
         self._turn = asyncio.Lock()
         self._stack = contextlib.AsyncExitStack()
         self._reporting = contextlib.ExitStack()
+        self._clock = AdvancingClock()
+        self._all_services: list[Services] = []
         self._services: Services
 
     @property
@@ -275,6 +280,15 @@ class Cluster:
             except RefusedError as error:
                 raise ValueError(str(error)) from None
 
+    def advance_clock(self, seconds: float) -> float:
+        """Move the time of all regions forward until `reset`, and return it in seconds since the epoch.
+
+        Items, stream records and tokens have expired when it returns. Raises ValueError for a wrong number, and
+        TimeoutError while a partition has no leader.
+        """
+        self._command(lambda: advance_clock(self._clock, self._all_services, seconds))
+        return self._clock.wall()
+
     def reset(self) -> None:
         """Start over without tokens, faults, triggers, stacks or tables but the seed's. Clients stay valid."""
         self._reporting.close()
@@ -390,6 +404,7 @@ class Cluster:
                 for region in self.regions:
                     reserved = sockets.enter_context(hold_port("127.0.0.1", 0, shared=False))
                     self._addresses[region] = f"127.0.0.1:{reserved.getsockname()[1]}"
+                    own_clusters.PORTS.add(reserved.getsockname()[1])
                 uvloop.run(self._serve())
         except BaseException as error:  # passed to the thread that waits for the start
             if not self._started.done():
@@ -423,8 +438,9 @@ class Cluster:
             key_file = self._stack.enter_context(temporary_folder()) / "encryption-keys"
             create_key_file(key_file, SystemRandom())
             self._router_settings["encryption_key_file"] = str(key_file)
-        network = MemoryNetwork()
-        self._services, *_ = [await self._start_region(region, network) for region in self.regions]
+        network, self._clock.offset = MemoryNetwork(), 0.0
+        self._all_services = [await self._start_region(region, network) for region in self.regions]
+        self._services = self._all_services[0]
 
     async def _start_region(self, region: str, network: MemoryNetwork) -> Services:
         peers = tuple(f"{other}=replicator.{other}:7000" for other in self.regions if other != region)
@@ -442,6 +458,7 @@ class Cluster:
                 "own_listen": self._addresses[region],
                 "replicators": replicators,
             },
+            clock=self._clock,
             admin_settings=self._admin_settings,
             log_segment_bytes=LOG_SEGMENT_BYTES_MIN,  # allocating larger logs would take half of a start
             **self._node_settings,

@@ -1,4 +1,4 @@
-"""The pytest plugin: fixtures for clusters inside the test process. See docs/using/your-tests.md.
+"""The pytest plugin: the option --trizone, and fixtures for clusters. See docs/using/your-tests.md.
 
 def test_orders(trizone):
     dynamodb = boto3.resource("dynamodb", endpoint_url=trizone, region_name="us-east-1", ...)
@@ -15,13 +15,29 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from trizone import _NOT_ON_WINDOWS
+
 if TYPE_CHECKING:
     from trizone.dax import Dax
     from trizone.faults import Faults
     from trizone.in_process import Cluster
+    from trizone.suite import SuiteServer
 
-__all__ = ["trizone", "trizone_client", "trizone_cluster", "trizone_dax", "trizone_faults", "trizone_seed"]
+__all__ = [
+    "trizone",
+    "trizone_client",
+    "trizone_cluster",
+    "trizone_dax",
+    "trizone_faults",
+    "trizone_seed",
+    "trizone_server",
+]
 SEED = "trizone_seed"
+_SUITE = "trizone-suite"
+_OPTIONS = {
+    "trizone": "send all DynamoDB calls of botocore and aiobotocore to a temporary Trizone",
+    "trizone_reset": "like --trizone, and delete the tables that a test has created when it ends",
+}
 
 
 class _PlainImports:
@@ -35,16 +51,41 @@ class _PlainImports:
         return PathFinder.find_spec(name, path, target) if name.startswith("trizone.") else None
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Declare the options, for the command line and the ini file."""
+    for name, text in _OPTIONS.items():
+        parser.getgroup("trizone").addoption(f"--{name.replace('_', '-')}", action="store_true", help=text)
+        parser.addini(name, text, type="bool", default=False)
+
+
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Runs before any conftest.py can import Trizone."""
+    """Runs before any conftest.py can import Trizone or call DynamoDB."""
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
     early_config.add_cleanup(lambda: sys.meta_path.remove(finder))
+    _redirect_if_asked(early_config, early_config.known_args_namespace)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Declare the marker."""
     config.addinivalue_line("markers", f"{SEED}(folder): the seed of this test's trizone_cluster; None for no seed")
+    _redirect_if_asked(config, config.option)  # if a conftest.py has loaded this plugin
+
+
+def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
+    asked = {name for name in _OPTIONS if getattr(arguments, name, False) or config.getini(name)}
+    if asked and not config.pluginmanager.has_plugin(_SUITE):
+        if sys.platform == "win32":
+            raise pytest.UsageError(_NOT_ON_WINDOWS)
+        from trizone.suites import pytest_hooks
+        from trizone.suites.run import SuiteRun
+
+        run = SuiteRun()
+        config.add_cleanup(run.close)
+        plugin = pytest_hooks.SuitePlugin(run, _seed, resets="trizone_reset" in asked)
+        config.stash[pytest_hooks.PLUGIN] = plugin
+        config.pluginmanager.register(plugin, _SUITE)
+        config.pluginmanager.register(pytest_hooks)
 
 
 def _seed(request: pytest.FixtureRequest) -> Path | None:
@@ -104,9 +145,20 @@ def trizone_faults(request: pytest.FixtureRequest) -> Iterator[Faults]:
     """The faults of `trizone_cluster`, or of `trizone` if the test uses only that cluster. They end with the test."""
     from trizone.faults import Faults
 
+    if (suite := request.config.pluginmanager.get_plugin(_SUITE)) and (faults := suite.faults(request)):
+        yield faults
+        return
     if "trizone" in request.fixturenames and "trizone_cluster" not in request.fixturenames:
         faults = Faults(request.getfixturevalue("trizone"))
     else:
         faults = request.getfixturevalue("trizone_cluster").faults
     yield faults
     faults.clear()
+
+
+@pytest.fixture(scope="session")
+def trizone_server() -> SuiteServer:
+    """The server of `pytest --trizone`, whose clock a test can advance."""
+    from trizone.suite import server
+
+    return server()

@@ -24,7 +24,7 @@ from trizone.router.admin.commands import (
     ThrottleTable,
     Throttling,
 )
-from trizone.router.admin.routes import AdminRoute
+from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.http.messages import HttpRequest
 
 RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
@@ -44,9 +44,7 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
     """One route for each command. `has_role`: a certificate limits this process to the calls of a router."""
 
     async def serve(kind: type[AdminCommand[Any]], request: HttpRequest) -> bytes:
-        # A browser adds Origin to every PUT, even to the page's own host, and a page cannot remove it.
-        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
-            raise ApiError("AccessDeniedException", "Web pages cannot run commands")
+        refuse_web_pages(request, "run commands")
         if kind is ManageNodes:
             _require_signature(guard, request, "Managing nodes")
         if kind is SplitPartition and has_role and not may_call(ROUTER, SPLIT_METHOD):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
+from trizone.dynamo.errors import ApiError
 from trizone.router.http.messages import HttpRequest
 
 
@@ -24,3 +25,9 @@ class AdminRoute(NamedTuple):
         """Whether the request is for this route."""
         path, target = self.path.encode(), request.target
         return request.method in self.methods and (target.startswith(path) if self.is_prefix else target == path)
+
+
+def refuse_web_pages(request: HttpRequest, action: str) -> None:
+    """Raise ApiError for a browser. It adds Origin to all but GET and HEAD, even for the page's own host."""
+    if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
+        raise ApiError("AccessDeniedException", f"Web pages cannot {action}")

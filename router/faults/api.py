@@ -24,8 +24,8 @@ from trizone.cluster.faults.model import (
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock
-from trizone.dynamo.errors import ApiError, validation
-from trizone.router.admin.routes import AdminRoute
+from trizone.dynamo.errors import validation
+from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.api import Operation, Planner
 from trizone.router.catalog import RouterCatalog
 from trizone.router.faults.events import InjectedEvents
@@ -106,9 +106,7 @@ class RouterFaults:
         return await self._agent.command(ClearFaults(id_), COMMAND_SECONDS)
 
     async def _serve(self, request: HttpRequest) -> bytes:
-        # A browser adds Origin to every PUT and DELETE, even to the page's own host, and a page cannot remove it.
-        if b"origin" in request.headers or b"sec-fetch-site" in request.headers:
-            raise ApiError("AccessDeniedException", "Web pages cannot use faults")
+        refuse_web_pages(request, "use faults")
         try:
             return msgspec.json.encode(await self._route(request))
         except FaultError as error:

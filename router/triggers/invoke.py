@@ -9,7 +9,7 @@ from urllib.parse import quote
 import orjson
 
 from trizone.cluster.net.http_client import HttpAnswer, HttpError
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 from trizone.router.triggers.endpoint import ServiceEndpoint
@@ -27,7 +27,8 @@ class InvokeSink:
     """The sink of one mapping. Its connections are its own, so a function that hangs holds up no other."""
 
     def __init__(self, settings: RouterSettings, clock: Clock) -> None:
-        self._endpoint, self._clock = ServiceEndpoint.of(settings.lambda_endpoint, "lambda", settings), clock
+        self._endpoint = ServiceEndpoint.of(settings.lambda_endpoint, "lambda", settings)
+        self._clock = real_clock(clock)
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
         """As `Sink.deliver`."""

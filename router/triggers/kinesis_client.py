@@ -14,7 +14,7 @@ import msgspec
 import orjson
 
 from trizone.cluster.net.http_client import HttpError
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.settings import RouterSettings
 from trizone.router.triggers.endpoint import ServiceEndpoint
 
@@ -75,7 +75,8 @@ class KinesisClient:
     """Calls `kinesis_endpoint`. Its methods raise KinesisError."""
 
     def __init__(self, settings: RouterSettings, clock: Clock) -> None:
-        self._endpoint, self._clock = ServiceEndpoint.of(settings.kinesis_endpoint, "kinesis", settings), clock
+        self._endpoint = ServiceEndpoint.of(settings.kinesis_endpoint, "kinesis", settings)
+        self._clock = real_clock(clock)
 
     async def status(self, name: str) -> str:
         """The stream's StreamStatus."""

@@ -39,7 +39,7 @@ class Feeds:
         self.regions = Regions(self.loop, clock, settings.region_retention)
         trimming = partial(open_trimming, clock, is_low_on_space)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
-        self._rollover = ShardRollover(
+        self.rollover = ShardRollover(
             clock, replicas, topology, settings.stream_shard_seconds, settings.stream_retention
         )
 
@@ -47,4 +47,4 @@ class Feeds:
         """Follow changes until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self.loop.run())
-            group.create_task(self._rollover.run())
+            group.create_task(self.rollover.run())

@@ -48,13 +48,15 @@ class TimeToLive:
                     await self.sweep(hosted)
                     await asyncio.sleep(0)
 
-    async def sweep(self, hosted: HostedReplica) -> None:
-        """Sweep one partition once."""
+    async def sweep(self, hosted: HostedReplica, *, spares: bool = True) -> bool:
+        """Sweep one partition once, and return whether more may be due. `spares` leaves items that are just written."""
         try:
             await self._make_whole(hosted)
-            await self._delete(hosted)
+            is_done = await self._delete(hosted, spares)
         except DAMAGE as error:
             hosted.found_damage(error)
+            return False
+        return not is_done or not (hosted.partition.expiry is None or hosted.partition.expiry.is_whole)
 
     async def _make_whole(self, hosted: HostedReplica) -> None:
         for _ in range(STEPS_MAX):
@@ -79,23 +81,24 @@ class TimeToLive:
         self._verifications[hosted.partition_id] = term, None if has_passed else verification
         return has_passed
 
-    async def _delete(self, hosted: HostedReplica) -> None:
+    async def _delete(self, hosted: HostedReplica, spares: bool) -> bool:
         """A client can read back an item that it wrote already expired, as in DynamoDB: one sweep spares it."""
         now, after = int(self._clock.wall()), b""
         spared_before = self._spared.pop(hosted.partition_id, set())
         for _ in range(0, SWEEP_ROWS_MAX, BATCH_ROWS):
             expiry = hosted.partition.expiry
             if expiry is None or not hosted.owns_keys:
-                return
+                return expiry is None
             rows = expiry.due(hosted.store, now, after, BATCH_ROWS)
             if not rows:
-                return
+                return True
             keys = row_keys(rows)
-            spared = {key for key in keys if key not in spared_before and self._just_written(hosted, key)}
+            spared = {key for key in keys if spares and key not in spared_before and self._just_written(hosted, key)}
             self._spared.setdefault(hosted.partition_id, set()).update(spared)
             _expire(hosted, [key for key in keys if key not in spared], int(self._clock.wall() * 1000))
             after = rows[-1]
             await asyncio.sleep(0)
+        return False
 
     def _just_written(self, hosted: HostedReplica, key: bytes) -> bool:
         stored = hosted.store.get(key)

@@ -22,6 +22,6 @@ class NodeUpkeep:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, LoadDetector(parts.clock, received))
         self.settling = Settling(parts, calls)
-        expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
+        self.expiry = TimeToLive(parts.clock, parts.replicas, parts.settings.ttl_sweep_interval)
         self.locking = Locking(parts, snapshots.installer)
-        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, expiry.run, self.locking.run)
+        self.loops = (self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run)

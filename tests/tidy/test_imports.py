@@ -40,7 +40,7 @@ LAYERS = {
     "triggers stacks apis admin faults",
     "storagenode": "log storage state vectors capacity space replicas snapshots splits upkeep feeds serving",
     "autoadmin": "catalog consensus plans admission archive calls splits",
-    "trizone": "local container client cache handlers launcher scenario design cli console",
+    "trizone": "local container client cache handlers launcher suites single_process scenario design cli console",
 }
 
 # Libraries that may be named in these files only.
@@ -74,8 +74,8 @@ ONLY_IN = {
         "router/transfers/export_writer.py",
     ),
     "yaml": ("trizone/templates/document.py",),
-    "boto3": ("trizone/in_process.py", "trizone/pytest_plugin.py"),
-    "pytest": ("trizone/pytest_plugin.py",),
+    "boto3": ("trizone/in_process.py", "trizone/suite.py"),
+    "pytest": ("trizone/pytest_plugin.py", "trizone/suites/pytest_hooks.py"),
 }
 
 # Pure folders, each with the modules that are its shell. Elsewhere a module is pure if its docstring says "Pure".

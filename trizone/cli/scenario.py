@@ -24,6 +24,7 @@ def add_scenario_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     run.add_argument("program", nargs="+", metavar="PROGRAM", help="after --: your program and its arguments")
     run.add_argument("--report", type=Path, metavar="FILE", help="where the report goes (./NAME-report.html)")
     run.add_argument("--port", type=number_between(0, 65_535), default=0, help="the endpoint's port (a free one)")
+    run.add_argument("--dynamodb-only", action="store_true", help="leave the endpoints of other AWS services alone")
     run.set_defaults(run=_run)
 
     actions.add_parser("list", help="list the shipped scenarios").set_defaults(run=_list)
@@ -47,7 +48,7 @@ def _run(arguments: argparse.Namespace) -> int:
     logging.basicConfig(level=logging.CRITICAL)  # the cluster would log each fault among the program's output
     for number in (signal.SIGTERM, signal.SIGHUP):  # stop the program too
         signal.signal(number, signal.default_int_handler)
-    run = run_scenario(scenario, arguments.program, arguments.port)
+    run = run_scenario(scenario, arguments.program, arguments.port, dynamodb_only=arguments.dynamodb_only)
     checks = list(checks_of(run))
     print_table(CHECK_COLUMNS, check_rows(checks))
     try:

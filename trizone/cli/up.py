@@ -11,19 +11,24 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from trizone.cli.single_process import ISOLATE_HELP, up_single_process
 from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.cli.throttling import MODES
 from trizone.client.target import DATA_DEFAULT, add_target, local_directory
 from trizone.cluster.runtime.image import (
     CONSOLE_VARIABLE,
     DAX_VARIABLE,
+    ISOLATE_VARIABLE,
+    PLAIN,
     PORT_FILE,
     SEED_VARIABLE,
+    SINGLE_PROCESS_VARIABLE,
     STACK_VARIABLE,
+    START_VARIABLE,
     is_image,
 )
 from trizone.errors import CommandError
-from trizone.local.arguments import Parser, byte_size, number_between, region_name
+from trizone.local.arguments import Parser, byte_size, number_between, region_name, setting
 from trizone.local.ports import ALL_ADDRESSES, HOST
 
 NODES_PER_ZONE_MAX = 20
@@ -86,6 +91,9 @@ def _add_options(up: Parser) -> None:
         "--routers", type=number_between(1, ROUTERS_MAX), default=1, metavar="N", help="that share the port (1)"
     )
     up.add_argument("--ephemeral", action="store_true", help="keep nothing; in memory where there is room")
+    up.add_argument("--single-process", action="store_true", help="a test server: like --ephemeral, but quick to start")
+    up.add_argument("--isolate", action="store_true", help=f"with --single-process: {ISOLATE_HELP}")
+    up.add_argument("--root-status", choices=("200", "400"), help="the status of GET /; DynamoDB Local's is 400 (200)")
     up.add_argument("--region", type=region_name, help="of a new cluster (us-east-1)")
     up.add_argument(
         "--regions", type=_regions, metavar="A,B", help="a cluster for each, at this port and the next ones"
@@ -108,7 +116,7 @@ def _add_options(up: Parser) -> None:
     )
     up.add_argument(
         "--set",
-        type=_setting,
+        type=setting,
         action="append",
         default=[],
         metavar="NAME=VALUE",
@@ -123,13 +131,6 @@ def _add_options(up: Parser) -> None:
 
 def _regions(text: str) -> tuple[str, ...]:
     return tuple(region_name(name) for name in text.split(","))
-
-
-def _setting(text: str) -> tuple[str, str]:
-    name, separator, value = text.partition("=")
-    if not separator or not name.isidentifier():
-        raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=VALUE")
-    return name.lower(), value
 
 
 def _up(arguments: argparse.Namespace) -> int:
@@ -147,7 +148,7 @@ def _container(arguments: argparse.Namespace) -> int:
     from trizone.container.dynamodb_local import awaited_lines
 
     _add_environment(arguments)
-    if arguments.port and (arguments.ephemeral or arguments.data):
+    if arguments.port and (arguments.ephemeral or arguments.single_process or arguments.data):
         with contextlib.suppress(OSError):  # commands still find the cluster with --port
             PORT_FILE.write_text(str(arguments.port))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
@@ -177,6 +178,10 @@ def _add_environment(arguments: argparse.Namespace) -> None:
         arguments.auth = arguments.auth or auth
     arguments.console |= _is_on(CONSOLE_VARIABLE)
     arguments.dax |= _is_on(DAX_VARIABLE)
+    arguments.single_process |= _is_on(SINGLE_PROCESS_VARIABLE)
+    arguments.isolate |= _is_on(ISOLATE_VARIABLE)
+    if arguments.single_process and os.environ.get(START_VARIABLE, PLAIN) != PLAIN:
+        values.setdefault("root_status", "400")
     if seed := os.environ.get(SEED_VARIABLE):
         arguments.seed = arguments.seed or Path(seed)
     if stack := os.environ.get(STACK_VARIABLE):
@@ -193,15 +198,13 @@ def _is_on(variable: str) -> bool:
 
 def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
     from trizone.cluster.cache_settings import DAX_PORT
-    from trizone.launcher.launcher import up
     from trizone.launcher.options import UpOptions
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
-    if arguments.partition_bytes:
-        arguments.set = [*arguments.set, ("partition_bytes", str(arguments.partition_bytes))]
-    if arguments.throttling:
-        arguments.set = [*arguments.set, ("throttling", arguments.throttling)]
+    for name in ("partition_bytes", "throttling", "root_status"):
+        if value := getattr(arguments, name):
+            arguments.set = [*arguments.set, (name, str(value))]
     if arguments.dax and arguments.dax_port is None:
         arguments.dax_port = arguments.port and DAX_PORT
     options = UpOptions(
@@ -213,7 +216,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         region=arguments.region,
         leaders=arguments.leaders,
         replace_after=arguments.replace_after,
-        ephemeral=arguments.ephemeral,
+        ephemeral=arguments.ephemeral or arguments.single_process,
+        single_process=arguments.single_process,
         auth=arguments.auth,
         credentials=arguments.credentials,
         key_file=arguments.key_file,
@@ -235,12 +239,18 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         raise CommandError("--append needs --seed.")
     if arguments.only and not arguments.regions:
         raise CommandError("--only needs --regions.")
+    if arguments.single_process:
+        return up_single_process(arguments, options, on_ready)
+    if arguments.isolate:
+        raise CommandError("--isolate needs --single-process.")
     if arguments.regions:
         if arguments.tls:
             raise CommandError("--tls does not go with --regions.")
         from trizone.launcher.regions import up_regions
 
         return up_regions(options, arguments.regions, arguments.only, on_ready)
+    from trizone.launcher.launcher import up
+
     return up(options, on_ready)
 
 

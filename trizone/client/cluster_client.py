@@ -33,7 +33,7 @@ from trizone.cluster.settings import (
 )
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.errors import SetupError, UnreachableError
+from trizone.errors import CommandError, SetupError, UnreachableError
 from trizone.local.data_directory import DataDirectory, RunFile, clusters_in, running_cluster
 from trizone.router.admin.commands import AdminCommand, AdminConnection, follow_job
 
@@ -45,7 +45,8 @@ class ClusterClient:
     """Its methods block, and they and its properties raise ClientError."""
 
     def __init__(self, target: Target, variables: Mapping[str, str]) -> None:
-        self.target = target
+        self._single_process = _single_process_in(target)
+        self.target = self._single_process or target
         self._variables = variables
 
     def regions(self) -> list[ClusterClient]:
@@ -72,6 +73,8 @@ class ClusterClient:
     @cached_property
     def router_settings(self) -> RouterSettings:
         """Users and backups need them, for the key file and the archive."""
+        if self._single_process:
+            raise SetupError("This command does not work on trizone up --single-process; use --ephemeral.")
         if isinstance(self.target, Endpoint):
             raise needs_settings(
                 self.target, "name its data directory with --data, or a router's settings with --config"
@@ -217,6 +220,14 @@ class ClusterClient:
         if not settings.auto_admins and not settings.seeds:
             raise SetupError("These settings name no auto_admins; add the file of one process with another --config.")
         return settings.auto_admins, settings.seeds
+
+
+def _single_process_in(target: Target) -> Endpoint | None:
+    """The endpoint, if a test server runs in this directory: its services have no ports of their own."""
+    with suppress(CommandError):
+        if isinstance(target, Path) and (run := DataDirectory(target).run_file()) and run.is_single_process:
+            return parse_endpoint(run.endpoint) if DataDirectory(target).in_use() else None
+    return None
 
 
 def _own(routers: list[RouterClient], cluster_id: str) -> list[RouterClient]:

@@ -17,6 +17,7 @@ from typing import Any, Final, TypeVar, get_type_hints
 import msgspec
 import orjson
 
+from trizone.client.server_routes import CLOCK_PATH, RESET_PATH
 from trizone.client.target import Endpoint
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
@@ -295,6 +296,8 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
         return client_error(error)
     if error.status == 400 and error.type != "HttpError":
         return AccessError(f"{endpoint} refused the request: {printable(error.message).rstrip('. ')}. {ADVICE}")
+    if path.endswith((RESET_PATH, CLOCK_PATH)):
+        return RefusedError(f"Nothing was changed: {endpoint} is no test server of trizone up --single-process.")
     if is_command and error.status == 404:
         return RefusedError(
             f"The server at {endpoint} is too old for this command, or is not a Trizone router; "

@@ -12,7 +12,15 @@ from typing import Any, Literal, get_args, get_origin, get_type_hints
 import msgspec
 
 from trizone.cluster import cache_settings  # noqa: F401 (`_names` must find every subclass of Settings)
-from trizone.cluster.runtime.image import CONSOLE_VARIABLE, DAX_VARIABLE, SEED_VARIABLE, STACK_VARIABLE, START_VARIABLE
+from trizone.cluster.runtime.image import (
+    CONSOLE_VARIABLE,
+    DAX_VARIABLE,
+    ISOLATE_VARIABLE,
+    SEED_VARIABLE,
+    SINGLE_PROCESS_VARIABLE,
+    STACK_VARIABLE,
+    START_VARIABLE,
+)
 from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
 from trizone.cluster.settings import FORMS, S, Settings, SettingsError, check_settings
 
@@ -26,6 +34,7 @@ ADVISE_VARIABLE = "TRIZONE_ADVISE"
 _NO_SETTINGS = (
     *(PARENT_VARIABLE, GATE_VARIABLE, ADVISE_VARIABLE),
     *(START_VARIABLE, CONSOLE_VARIABLE, DAX_VARIABLE, SEED_VARIABLE, STACK_VARIABLE),
+    *(SINGLE_PROCESS_VARIABLE, ISOLATE_VARIABLE),
 )
 
 _ServiceLink = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT|PORT_\d+_(TCP|UDP)(_\w+)?)$")
@@ -142,7 +151,7 @@ def _value(text: str, hint: Any, variable: str) -> Any:
         return msgspec.to_builtins(msgspec.convert(text, hint, strict=False))
     except msgspec.ValidationError as error:
         choices = ("true", "false") if hint is bool else get_args(hint) if get_origin(hint) is Literal else ()
-        problem = f"expected {' or '.join(choices)}" if choices else problem_text(str(error))
+        problem = f"expected {' or '.join(map(str, choices))}" if choices else problem_text(str(error))
         raise SettingsError(f"The environment variable {variable} has a wrong value: {problem}.") from error
 
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 import socket
-from collections.abc import Sequence
+import sys
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,9 +30,23 @@ class Started:
     dax: str = ""
 
 
+def say(line: str) -> None:
+    """Print a progress line to standard error."""
+    with contextlib.suppress(OSError):  # a terminal that went away is no reason to stop
+        print(line, file=sys.stderr, flush=True)
+
+
+def announce_ready(text: str, on_ready: Callable[[], None]) -> None:
+    """Print the greeting and call `on_ready`, also if nobody reads the output any more."""
+    with contextlib.suppress(OSError):
+        print(text, flush=True)
+    on_ready()
+
+
 def greeting(cluster: Started, options: UpOptions) -> str:
     """For a cluster of one region."""
     shape = f"{counted(cluster.nodes, 'storage node')} in 3 zones, {counted(options.routers, 'router')}"
+    shape += ", all in one process" if options.single_process else ""
     place = "data is gone when it stops" if options.ephemeral else f"data in {cluster.data}"
     keys = "" if cluster.enforces else f',\n{"":30}aws_access_key_id="any", aws_secret_access_key="any"'
     bundle = cluster.certificates and shlex.quote(str(cluster.certificates / "ca.pem"))

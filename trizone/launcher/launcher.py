@@ -10,14 +10,12 @@ import asyncio
 import contextlib
 import ipaddress
 import os
-import signal
 import socket
 import sys
 import time
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
-from pathlib import Path
 
 from trizone.client.operator_access import FOLDER
 from trizone.cluster.configuration import GATE_VARIABLE
@@ -42,12 +40,12 @@ from trizone.launcher.composition import (
 )
 from trizone.launcher.console import ConsoleListener
 from trizone.launcher.encryption import SETTING, with_key_file
-from trizone.launcher.greeting import Started, greeting
+from trizone.launcher.greeting import Started, announce_ready, greeting, say
 from trizone.launcher.log_tail import LogTail, follow
 from trizone.launcher.node_faults import serve_node_faults
 from trizone.launcher.options import UpOptions, check_options
 from trizone.launcher.readiness import wait_until_ready, wait_until_served
-from trizone.launcher.supervisor import Child, Command
+from trizone.launcher.supervisor import Child, Command, import_path, on_signals
 from trizone.launcher.tls import make_certificates, secured
 from trizone.local import ports
 from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile
@@ -62,12 +60,6 @@ REMOVED_CHECK_S = 2.0
 """How often a start that is overdue looks for nodes that were removed from the cluster."""
 IMPATIENCE_S = 0.5
 """A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
-
-
-def say(line: str) -> None:
-    """Print a progress line to standard error."""
-    with contextlib.suppress(OSError):  # a terminal that went away is no reason to stop
-        print(line, file=sys.stderr, flush=True)
 
 
 def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
@@ -245,7 +237,7 @@ class Launcher:
 
     def _child(self, member: ProcessSpec) -> Child:
         settings = write_settings(self._directory, member)
-        inherit, environment = [self._directory.lock_descriptor], {"PYTHONPATH": _import_path()}
+        inherit, environment = [self._directory.lock_descriptor], {"PYTHONPATH": import_path()}
         environment |= self._secrets.get(member.record.role, {})
         if self._options.container:
             environment[START_VARIABLE] = os.environ.get(START_VARIABLE, PLAIN)
@@ -263,7 +255,7 @@ class Launcher:
         return Child(command, self._say, lambda: self._publish(member))
 
     def _client_environment(self) -> dict[str, str]:
-        environment = {"PYTHONPATH": _import_path()}
+        environment = {"PYTHONPATH": import_path()}
         if self._certificates is not None:
             environment["AWS_CA_BUNDLE"] = str(self._certificates / "ca.pem")
         return environment
@@ -424,23 +416,3 @@ class Launcher:
         for role, grace_s in GRACE_S.items():
             names = [member.name for member in self._members if member.record.role == role]
             await asyncio.gather(*(self._children[name].stop(grace_s) for name in names))
-
-
-def on_signals(stop: Callable[[], None]) -> None:
-    """Call `stop` when the process is asked to end."""
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, stop)
-
-
-def announce_ready(text: str, on_ready: Callable[[], None]) -> None:
-    """Print the greeting and call `on_ready`, also if nobody reads the output any more."""
-    with contextlib.suppress(OSError):
-        print(text, flush=True)
-    on_ready()
-
-
-def _import_path() -> str:
-    """PYTHONPATH for children: our packages first. With `-P` never the user's folder, which may hold a `router` too."""
-    home = str(Path(__file__).resolve().parents[2])
-    return os.pathsep.join([home, *filter(None, [os.environ.get("PYTHONPATH")])])

@@ -51,6 +51,7 @@ class UpOptions:
     leaders: Leaders | None = None  # None: as suits the machine's cores
     replace_after: float = REPLACE_AFTER_S
     ephemeral: bool = False
+    single_process: bool = False
     auth: Auth | None = None
     credentials: Path | None = None
     key_file: Path | None = None
@@ -78,8 +79,8 @@ class UpOptions:
         return self if self.auth in (None, "off") else replace(self, key_file=self.key_file or path)
 
 
-def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
-    """Check that a cluster can start in each of `folders`. Raises CommandError."""
+def check_inputs(options: UpOptions, folders: Sequence[Path]) -> None:
+    """The checks that also apply to a single process. Raises CommandError."""
     for name in options.settings:
         if name in PER_PROCESS:
             raise CommandError(f"--set: {name} is a setting of a single process; {PER_PROCESS[name]}.")
@@ -90,6 +91,11 @@ def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
     if is_due(options.seed, folders[0]) and not os.path.exists(options.seed or ""):
         raise CommandError(f"The seed {options.seed} does not exist.")
     _check_encoding(options, folders)
+
+
+def check_options(options: UpOptions, folders: Sequence[Path]) -> None:
+    """Check that a cluster can start in each of `folders`. Raises CommandError."""
+    check_inputs(options, folders)
     sizes = {name: value for name, value in options.settings.items() if name in SIZE_SETTINGS}
     node = overridden(StorageNodeSettings(cluster_id="-", name="-", zone="-", data="-"), sizes)
     new_nodes = 0

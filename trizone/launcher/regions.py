@@ -17,9 +17,10 @@ from pathlib import Path
 
 from trizone.errors import CommandError
 from trizone.launcher.composition import RegionPlan
-from trizone.launcher.greeting import regions_greeting
-from trizone.launcher.launcher import Launcher, announce_ready, found_or_founded, on_signals
+from trizone.launcher.greeting import announce_ready, regions_greeting
+from trizone.launcher.launcher import Launcher, found_or_founded
 from trizone.launcher.options import UpOptions, check_options
+from trizone.launcher.supervisor import on_signals
 from trizone.local import ports
 from trizone.local.data_directory import REGIONS_FILE, REGIONS_FORMAT, DataDirectory, known_replicators, write_json
 from trizone.local.temporary import temporary_folder

@@ -1,4 +1,4 @@
-"""All services of a small cluster on one event loop, over in-memory transports. `trizone.Cluster` runs it."""
+"""All services of a small cluster on one event loop, over in-memory transports."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
 from trizone.cluster.ids import cluster_id, zones_of
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryServer, MemoryTransport
-from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.clock import Clock, SystemClock
 from trizone.cluster.runtime.executor import InlineExecutor, ThreadExecutor
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -33,6 +33,7 @@ from trizone.dynamo.user import User
 from trizone.errors import CommandError
 from trizone.router.access.credentials import KnownKey
 from trizone.router.admin.commands import AdminConnection, SplitPartition, ThrottleTable, follow_job
+from trizone.router.http.buffers import UnsentReplies
 from trizone.router.service import Router
 from trizone.storagenode.faults import NodeFaults
 from trizone.storagenode.node import Seams, StorageNode
@@ -74,6 +75,8 @@ class Services:
         credentials: tuple[str, str] | None = None,
         router_settings: Mapping[str, Any] | None = None,
         admin_settings: Mapping[str, Any] | None = None,
+        clock: Clock | None = None,
+        replies: UnsentReplies | None = None,
         **node_settings: Any,
     ) -> None:
         """`node_settings` and `router_settings` override defaults. `auto_admins` is 1 or 3.
@@ -93,13 +96,14 @@ class Services:
         self._replicator_settings = replicator
         self._known_keys = [KnownKey(User("user", 0.0, admin=True), *credentials)] if credentials else []
         self._network = network or MemoryNetwork()
-        self._clock = SystemClock()
+        self._clock = clock or SystemClock()
+        self._replies = replies
         self._random = SystemRandom()
         self._cluster_id = cluster_id(self._random)
         self._stack = AsyncExitStack()
         self._tasks = Tasks()
         self._turn = asyncio.Lock()  # faults and failures both stop and start nodes
-        self._faults = FaultController(self._cluster_id, self._clock, self._supervise)
+        self.faults = FaultController(self._cluster_id, self._clock, self._supervise)
         self._killed: frozenset[str] = frozenset()
         self._admin_addresses = _admin_addresses(self._cluster_id, auto_admins)
         self.nodes: list[StorageNode] = []
@@ -129,7 +133,7 @@ class Services:
     ) -> None:
         """Stop all services in reverse order."""
         await self._tasks.stop()
-        await self._faults.close()
+        await self.faults.close()
         await self._stack.aclose()
 
     async def kill(self, name: str) -> None:
@@ -217,6 +221,11 @@ class Services:
         return executor
 
     @property
+    def running_nodes(self) -> list[StorageNode]:
+        """The storage nodes that are not killed."""
+        return [node for node in self.nodes if node.settings.name in self._running]
+
+    @property
     def auto_admin(self) -> AutoAdmin:
         """The member of auto-admin that leads; the first one while none does."""
         return next((member for member in self.auto_admins if member.serving), self.auto_admins[0])
@@ -236,7 +245,7 @@ class Services:
         members, index = self.auto_admins, len(self.auto_admins)
         members.append(make())
         stack.push_async_callback(lambda: members[index].stop())
-        await members[index].start(self._faults.handlers)
+        await members[index].start(self.faults.handlers)
 
         async def restart_if_it_fails() -> None:
             while True:
@@ -247,7 +256,7 @@ class Services:
                 await members[index].stop()
                 await asyncio.sleep(RESTART_S)
                 members[index] = make()
-                await members[index].start(self._faults.handlers)
+                await members[index].start(self.faults.handlers)
 
         self._tasks.restarting("auto_admin", restart_if_it_fails)
 
@@ -305,7 +314,15 @@ class Services:
             **{**self._storage_settings, **overrides},
         )
         transport = self._transport(stack)
-        router = Router(settings, transport, self._clock, self._random, known_keys=self._known_keys, lazy=True)
+        router = Router(
+            settings,
+            transport,
+            self._clock,
+            self._random,
+            known_keys=self._known_keys,
+            lazy=True,
+            replies=self._replies,
+        )
         stack.push_async_callback(router.stop)
         await router.start(shared=False)
         return router

@@ -80,6 +80,19 @@ def last_line(log: Path) -> str:
     return next((line.strip() for line in reversed(lines) if line.strip()), "")
 
 
+def on_signals(stop: Callable[[], None]) -> None:
+    """Call `stop` when the process is asked to end."""
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        loop.add_signal_handler(number, stop)
+
+
+def import_path() -> str:
+    """PYTHONPATH for children: our packages first. With `-P` never the user's folder, which may hold a `router` too."""
+    home = str(Path(__file__).resolve().parents[2])
+    return os.pathsep.join([home, *filter(None, [os.environ.get("PYTHONPATH")])])
+
+
 def _inherited() -> dict[str, str]:
     """The environment without setting variables: a child takes all its settings from its file."""
     return {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}

@@ -14,7 +14,7 @@ SYNONYMS = {"start": "up", "down": "stop", "ps": "status", "ls": "list", "add": 
 """What other tools call our commands."""
 SHARED_OPTIONS = (
     *("--config", "--endpoint", "--endpoint-url", "--seed", "--append"),
-    *("--stack", "--stage", "--parameter"),
+    *("--stack", "--stage", "--parameter", "--single-process", "--root-status"),
 )
 """Some commands got them after a release, so an abbreviation means one of them only if it fits no other option."""
 FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-per-zone", "--port", "--tls")
@@ -75,6 +75,14 @@ def byte_size(text: str) -> int:
         if 0 < size < 2**63:
             return int(size)
     raise argparse.ArgumentTypeError(f"{text!r} is not a size, such as 5000000, 500MB or 1GiB")
+
+
+def setting(text: str) -> tuple[str, str]:
+    """An argument type: NAME=VALUE."""
+    name, separator, value = text.partition("=")
+    if not separator or not name.isidentifier():
+        raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=VALUE")
+    return name.lower(), value
 
 
 def region_name(text: str) -> str:

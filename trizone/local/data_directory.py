@@ -80,6 +80,7 @@ class RunFile:
     endpoint: str
     launcher: int
     processes: list[ProcessRecord] = field(default_factory=list)
+    is_single_process: bool = False
 
 
 def write_json(path: Path, content: Any, *, durable: bool = True) -> None:

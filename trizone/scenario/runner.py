@@ -18,6 +18,7 @@ from trizone.errors import CommandError
 from trizone.faults import FaultError, Faults
 from trizone.in_process import Cluster
 from trizone.launcher.supervisor import how_it_ended
+from trizone.local.aws_environment import dummy_environment
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.scenario.definition import Scenario
 from trizone.scenario.durability import ItemAudit, TableContent, audit
@@ -33,7 +34,7 @@ RECORDED_BYTES_MAX = 128 << 20
 _KEPT = ("AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE")
 
 
-def run_scenario(scenario: Scenario, command: Sequence[str], port: int) -> ScenarioRun:
+def run_scenario(scenario: Scenario, command: Sequence[str], port: int, *, dynamodb_only: bool = False) -> ScenarioRun:
     """Run `command` against a new cluster, which it reaches at `port`. Raises CommandError."""
     try:
         cluster = Cluster(settings=scenario.settings)
@@ -47,7 +48,7 @@ def run_scenario(scenario: Scenario, command: Sequence[str], port: int) -> Scena
             raise CommandError(f"Port {port} cannot be used: {error.strerror}.") from None
         threading.Thread(target=proxy.serve_forever, args=(POLL_S,), daemon=True).start()
         stack.callback(proxy.shutdown)
-        with running_program(command, proxy.endpoint, cluster.region) as program:
+        with running_program(command, proxy.endpoint, cluster.region, dynamodb_only=dynamodb_only) as program:
             timeline.follow(program, proxy)
             _await_open_calls(program, proxy, timeline.ended)
             exit_code, stopped = program.poll(), time.monotonic()
@@ -134,13 +135,21 @@ def _await_open_calls(program: subprocess.Popen[bytes], proxy: RecordingProxy, b
 
 @contextmanager
 def running_program(
-    command: Sequence[str], endpoint: str, region: str, variables: Mapping[str, str] = {}, stdout: int | None = None
+    command: Sequence[str],
+    endpoint: str,
+    region: str,
+    variables: Mapping[str, str] = {},
+    stdout: int | None = None,
+    *,
+    dynamodb_only: bool = False,
 ) -> Iterator[subprocess.Popen[bytes]]:
     """The program, without the user's AWS variables: if it ignores the endpoint, they cannot give it access to AWS."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") or name in _KEPT}
     environment |= {f"AWS_ENDPOINT_URL{service}": endpoint for service in ("", "_DYNAMODB", "_DYNAMODB_STREAMS")}
     environment |= {"AWS_REGION": region, "AWS_DEFAULT_REGION": region, "AWS_EC2_METADATA_DISABLED": "true"}
     environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", **variables}
+    if dynamodb_only:
+        environment = dummy_environment(os.environ, endpoint, region)
     try:
         program = subprocess.Popen(
             command, env=environment, stdin=subprocess.DEVNULL, stdout=stdout, start_new_session=True

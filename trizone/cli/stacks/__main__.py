@@ -11,10 +11,10 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from trizone.cli.stacks.actions import say, show_end, show_plan, source_of
+from trizone.cli.stacks.actions import deploy_at_start, say
 from trizone.cli.stacks.commands import add_template_options, template_words
 from trizone.client.router_client import RouterClient
-from trizone.client.stacks import ItemsAtRiskError, StackClient
+from trizone.client.stacks import ItemsAtRiskError
 from trizone.client.target import parse_endpoint
 from trizone.cluster.features import NOT_UPGRADED
 from trizone.errors import ClientError, RefusedError
@@ -39,15 +39,7 @@ def _deploy_when_upgraded(arguments: argparse.Namespace) -> None:
 
 
 def _deploy(arguments: argparse.Namespace) -> None:
-    report = partial(say, file=sys.stderr)
-    client = StackClient(RouterClient(arguments.endpoint), report)
-    with client.planned(source_of(arguments)) as proposed:
-        if not proposed.is_empty:
-            show_plan(proposed, report)
-        stack = client.apply(proposed, delete_items=False)
-    show_end(proposed, stack, report)
-    for logical_id, name in stack.tables.items():
-        report(f"  {logical_id} is the table {name}")
+    deploy_at_start(RouterClient(arguments.endpoint), arguments, partial(say, file=sys.stderr))
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ from typing import TextIO
 
 from trizone.cli.stacks.commands import DELETE_ITEMS
 from trizone.client import connect
+from trizone.client.router_client import RouterClient
 from trizone.client.stacks import ItemsAtRiskError, PlannedChange, ProposedChanges, StackClient, StackSource
 from trizone.client.target import locate
 from trizone.errors import CommandError
@@ -90,6 +91,18 @@ def delete(arguments: argparse.Namespace) -> int:
         existed = client.delete(name, delete_items=arguments.delete_items, confirm=_confirm)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
     return 0
+
+
+def deploy_at_start(router: RouterClient, arguments: argparse.Namespace, report: Callable[[str], None]) -> None:
+    """Deploy the template of --stack without asking, and without deleting items. Raises ClientError."""
+    client = StackClient(router, report)
+    with client.planned(source_of(arguments)) as proposed:
+        if not proposed.is_empty:
+            show_plan(proposed, report)
+        stack = client.apply(proposed, delete_items=False)
+    show_end(proposed, stack, report)
+    for logical_id, name in stack.tables.items():
+        report(f"  {logical_id} is the table {name}")
 
 
 def source_of(arguments: argparse.Namespace) -> StackSource:

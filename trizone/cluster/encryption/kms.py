@@ -11,7 +11,7 @@ import msgspec
 from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyUnreachableError, no_such_key
 from trizone.cluster.encryption.key_states import ACCESS_DENIED, DISABLED, INVALID_STATE, NOT_FOUND
 from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
-from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, Settings
 
@@ -106,7 +106,7 @@ class KmsService:
             "x-amz-target": f"TrentService.{operation}",
         }
         path = f"{client.prefix}/"
-        headers = signed_headers(self._signing_key, self._clock.wall(), "POST", path, headers, body)
+        headers = signed_headers(self._signing_key, real_clock(self._clock).wall(), "POST", path, headers, body)
         try:
             answer = await client.request("POST", path, headers, body, CALL_S)
             if answer.status == 200:

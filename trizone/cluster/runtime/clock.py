@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
@@ -32,3 +33,19 @@ class SystemClock:
     def wall(self) -> float:
         """Wall-clock seconds since the Unix epoch."""
         return time.time()
+
+
+@dataclass
+class AdvancingClock(SystemClock):
+    """For tests: its wall clock is `offset` seconds ahead of the machine's."""
+
+    offset: float = 0.0
+
+    def wall(self) -> float:
+        """Wall-clock seconds since the Unix epoch."""
+        return time.time() + self.offset
+
+
+def real_clock(clock: Clock) -> Clock:
+    """The clock without a test's offset. Signatures and HTTP dates need it, because other programs check them."""
+    return SystemClock() if isinstance(clock, AdvancingClock) else clock

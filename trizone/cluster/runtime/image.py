@@ -20,8 +20,8 @@ PLAIN, IMITATES, IMITATES_SHARED = "1", "dynamodb-local", "dynamodb-local-shared
 """The container got Trizone's own command, or DynamoDB Local's without or with -sharedDb."""
 CONSOLE_VARIABLE, SEED_VARIABLE, STACK_VARIABLE = "TRIZONE_CONSOLE", "TRIZONE_SEED", "TRIZONE_STACK"
 """The container's forms of --console, --seed and --stack."""
-DAX_VARIABLE = "TRIZONE_DAX"
-"""The container's form of --dax."""
+DAX_VARIABLE, SINGLE_PROCESS_VARIABLE, ISOLATE_VARIABLE = "TRIZONE_DAX", "TRIZONE_SINGLE_PROCESS", "TRIZONE_ISOLATE"
+"""The container's forms of --dax, --single-process and --isolate."""
 PORT_FILE = MEMORY_FOLDER / "trizone-container-port"
 """Leads `docker exec` to a cluster that is not in ./data. The folder is writable, and empty at each start."""
 

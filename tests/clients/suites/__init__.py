@@ -1,0 +1,1 @@
+"""Existing test suites of other libraries and languages."""

@@ -1,0 +1,1 @@
+"""The test server, and existing suites that run on it."""

@@ -1,0 +1,67 @@
+"""`pytest --trizone` and `python -m trizone.unittest`, on the suites in tests/support/suites."""
+
+import re
+
+import pytest
+
+from tests.support.launching import eventually, is_alive
+from tests.support.suites.running import PYTEST, run_suite
+
+KILLS_ITSELF = """
+import os, trizone.suite
+def test_it(trizone_server):
+    trizone_server.reset()
+    print("server", trizone.suite.SuiteRun.current.process._process.pid, flush=True)
+    os.kill(os.getpid(), 9)
+"""
+UNTOUCHED = """
+import os, sys
+def test_it(request):
+    assert not [each for each in (*sys.modules, *request.fixturenames) if "trizone" in each
+                and each not in ("trizone", "trizone.pytest_plugin") and not each.startswith("__editable")]
+    assert "botocore" not in sys.modules and "AWS_ENDPOINT_URL_DYNAMODB" not in os.environ
+"""
+
+
+def test_a_suite_for_moto_runs_unchanged(tmp_path):
+    output = run_suite(tmp_path, *PYTEST, "--trizone", "on_moto.py")
+    assert re.search(r"Trizone served \d\d requests\.\n19 passed in", output), output
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        pytest.param((*PYTEST, "--trizone"), id="pytest", marks=pytest.mark.slow),
+        pytest.param((*PYTEST, "--trizone", "-p", "xdist", "-n2"), id="xdist"),
+        pytest.param(("trizone.unittest",), id="unittest"),
+    ],
+)
+def test_the_report_has_the_count_unhit_faults_and_a_failures_requests(tmp_path, words):
+    output = run_suite(tmp_path, *words, "reported.py")
+    assert re.search(r"1 failed, 1 passed|Ran 2 tests.*\n\nFAILED \(errors=1\)", output), output
+    assert "Trizone served 4 requests." in output
+    assert re.search("a fault was never hit: throttle operation=Query.* in .*test_passes", output)
+    assert re.search('Last requests to Trizone.*\n.*CreateTable.*\neu-west-2 Scan .*"absent".*ResourceNotFound', output)
+
+
+def test_the_plugin_does_nothing_until_the_ini_file_asks(tmp_path):
+    (tmp_path / "test_it.py").write_text(UNTOUCHED)
+    assert re.fullmatch(r".*\n1 passed.*\n", output := run_suite(tmp_path, *PYTEST)), output
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntrizone = true\n")
+    assert "Warning: no request reached Trizone." in run_suite(tmp_path, *PYTEST)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("option", "result"), [("--trizone", "1 failed, 1 passed"), ("--trizone-reset", "2 passed")])
+def test_without_a_mock_tables_stay_unless_resets_are_asked_for(tmp_path, option, result):
+    (tmp_path / "conftest.py").write_text("import shop\nshop.create()")
+    (tmp_path / "test_it.py").write_text(
+        "import shop\ndef test_a(): shop.create('own'), shop.charge()\ntest_b = test_a"
+    )
+    assert result in (output := run_suite(tmp_path, *PYTEST, option)), output
+
+
+def test_the_server_does_not_outlive_a_killed_run(tmp_path):
+    (tmp_path / "test_it.py").write_text(KILLS_ITSELF)
+    server = int(re.search(r"server (\d+)", run_suite(tmp_path, *PYTEST, "--trizone", "-s"))[1])
+    eventually(lambda: not is_alive(server))

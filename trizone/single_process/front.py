@@ -1,0 +1,143 @@
+"""The port of the test server: it passes each request to its owner's cluster, and serves the routes for tests.
+
+Connections end here, so they survive a reset. No other server has these routes, so they never act on durable data.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
+from trizone.cluster.faults.model import PATH as FAULTS_PATH
+from trizone.cluster.net.listener import Listener
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.errors import ApiError, internal, validation
+from trizone.router.admin.routes import refuse_web_pages
+from trizone.router.http.cross_origin import CrossOrigin
+from trizone.router.http.limits import Limits
+from trizone.router.http.messages import HttpRequest, HttpResponse, Respond
+from trizone.router.http.server import HttpServer
+from trizone.single_process.addressing import Owner, owner_of
+from trizone.single_process.options import ServerOptions
+from trizone.single_process.tenant import error_response
+from trizone.single_process.tenants import Tenants
+
+NOBODY: Final = Owner("", "")
+LATEST_MAX: Final = 10
+SHOWN_BYTES: Final = 240
+_ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
+_GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
+_Body = TypeVar("_Body")
+
+_log = logging.getLogger(__name__)
+
+
+class Front:
+    """`requests` counts those for DynamoDB and Streams, and `latest` has a line for each of the last ones."""
+
+    def __init__(self, options: ServerOptions) -> None:
+        self.tenants = Tenants(options)
+        self.requests = 0
+        self.latest: deque[bytes] = deque(maxlen=LATEST_MAX)
+        self._options = options
+        self._tasks = Tasks()
+
+    @asynccontextmanager
+    async def serving(self, bound: socket.socket) -> AsyncIterator[None]:
+        """Listen on this socket while the block runs."""
+        cross_origin = CrossOrigin(self._options.router.page_origins)
+        http = HttpServer(
+            cross_origin.guarding(self._handle),
+            SystemClock(),
+            limits=Limits(connections=self._options.router.connections_max),
+            cross_origin=cross_origin,
+            replies=self.tenants.replies,
+            abandon=self._abandon,
+        )
+        bound.setblocking(False)
+        listener = Listener(bound, http)
+        try:
+            yield
+        finally:
+            listener.close()
+            await http.close(0)
+            await self._tasks.stop()
+
+    async def close(self) -> None:
+        """End all clusters."""
+        await self.tenants.reset("", None)
+
+    def _handle(self, request: HttpRequest, respond: Respond) -> None:
+        options, owner = self._options, NOBODY
+        if options.isolates:
+            signature = request.headers.get(b"authorization", b"")
+            owner, request.target = owner_of(request.target, signature, signed_key_counts=options.isolates == "keys")
+        if request.headers.get(b"x-amz-target", b"").startswith(b"DynamoDB"):
+            self.requests += 1
+            respond = partial(self._record, owner, request, respond)
+        try:
+            if request.target.startswith(b"/key/"):
+                raise validation("An endpoint with /key/KEY needs the option --isolate.")
+            if request.target.startswith(_GUARDED):
+                self._guard(request)
+            if request.target.startswith(_ROUTES):
+                request.leave_intake()
+                self._tasks.essential(self._serve(owner.key, request, respond))
+            else:
+                self.tenants.of(owner).handle(request, respond)
+        except ApiError as error:
+            request.leave_intake()
+            respond(error_response(error))
+
+    def _guard(self, request: HttpRequest) -> None:
+        refuse_web_pages(request, "use faults, resets or the clock")
+        if self._options.router.faults != "on":
+            raise validation(
+                'This server allows no faults, resets or changes of its clock; start it with the setting faults = "on",'
+                " or a container with -e TRIZONE_FAULTS=on."
+            )
+
+    async def _serve(self, key: str, request: HttpRequest, respond: Respond) -> None:
+        try:
+            respond(HttpResponse(200, msgspec.json.encode(await self._perform(key, request)), "0"))
+        except ApiError as error:
+            respond(error_response(error))
+        except Exception:
+            _log.exception("request failed")
+            respond(error_response(internal()))
+
+    async def _perform(self, key: str, request: HttpRequest) -> object:
+        if request.method not in (b"PUT", b"POST") or request.target not in _ROUTES:
+            raise validation(f"Use PUT on {RESET_PATH} or {CLOCK_PATH}, with the options in a JSON body.")
+        if request.target == CLOCK_PATH.encode():
+            return ClockReply(await self.tenants.advance_clock(key, _body(request, AdvanceRequest).seconds))
+        await self.tenants.reset(key, None if _body(request, ResetRequest).empty else self._options.prepare)
+        if not self._options.isolates:
+            await self.tenants.of(NOBODY).services()
+        return {}
+
+    def _record(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:
+        operation = request.headers[b"x-amz-target"].partition(b".")[2]
+        outcome = b"ok" if answer.status == 200 else answer.body[:SHOWN_BYTES] or b"no reply"
+        self.latest.append(b"%b %b %b -> %b" % (owner.region.encode(), operation, request.body[:SHOWN_BYTES], outcome))
+        respond(answer)
+
+    def _abandon(self, request: HttpRequest) -> None:
+        for tenant in self.tenants:
+            tenant.abandon(request)
+
+
+def _body(request: HttpRequest, kind: type[_Body]) -> _Body:
+    try:
+        return msgspec.json.decode(request.body or b"{}", type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise validation(f"The request's body is not valid: {str(error)[:SHOWN_BYTES]}.") from None

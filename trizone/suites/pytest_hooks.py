@@ -1,0 +1,111 @@
+"""The hooks and fixtures that `pytest --trizone` adds. Without the option, pytest never loads them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import pytest
+
+from trizone.suite import SuiteServer
+from trizone.suites.run import SuiteRun, summary
+
+if TYPE_CHECKING:
+    from trizone.faults import Faults
+
+OWN_CLUSTERS: Final = frozenset(("trizone", "trizone_cluster", "trizone_dax"))
+"""The fixtures whose tests are wired as without the option."""
+SEED: Final = "trizone_seed"
+PLUGIN: Final = pytest.StashKey["SuitePlugin"]()
+
+
+class SuitePlugin:
+    """`seed_of` finds a test's seed. With `resets`, each test's tables end with it."""
+
+    def __init__(self, run: SuiteRun, seed_of: Callable[[pytest.FixtureRequest], Path | None], *, resets: bool) -> None:
+        self._run = run
+        self._seed_of = seed_of
+        self._resets = resets
+        self._requests = 0
+
+    @pytest.fixture(autouse=True)
+    def _trizone_test(self, request: pytest.FixtureRequest) -> Iterator[None]:
+        with ExitStack() as stack:
+            if OWN_CLUSTERS.isdisjoint(request.fixturenames):
+                self._run.tables.use_seed(seed := str(self._seed_of(request) or ""))
+                if self._resets or seed or "trizone_client" in request.fixturenames:
+                    stack.enter_context(self._run.tables.temporary_tables())
+            else:
+                stack.enter_context(self._run.without_endpoint_variables())
+            stack.callback(self._run.end_faults, request.node.nodeid)
+            yield
+
+    @pytest.fixture
+    def trizone_client(self, request: pytest.FixtureRequest) -> Iterator[Any]:
+        """A boto3 DynamoDB client of the run's server, or of `trizone_cluster` if the test has a cluster of its own."""
+        source = request.getfixturevalue("trizone_cluster") if has_own_cluster(request) else SuiteServer(self._run)
+        with closing(source.client()) as client:
+            yield client
+
+    def faults(self, request: pytest.FixtureRequest) -> Faults | None:
+        """The server's faults, unless the test has a cluster of its own."""
+        return None if has_own_cluster(request) else SuiteServer(self._run).faults
+
+    def seed_early(self, request: pytest.FixtureRequest, scopes: tuple[str, ...]) -> None:
+        """Load the seed for fixtures of a wider scope, if its own fixture has one of these scopes."""
+        if _definitions(request, SEED)[-1].scope in scopes:
+            self._run.tables.use_seed(str(self._seed_of(request) or ""))
+
+    def pytest_runtest_logstart(self) -> None:
+        """Forget the requests of the previous test."""
+        self._run.take_latest()
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+        """Show a failed test's last requests."""
+        report = (yield).get_result()
+        if report.failed and (latest := self._run.take_latest()):
+            report.sections.append(("Last requests to Trizone", latest))
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """Count the requests. A worker of xdist passes its results on."""
+        self._requests += self._run.requests()
+        getattr(session.config, "workeroutput", {})["trizone"] = self._requests, self._run.unhit
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node: object) -> None:
+        """Add the results of a worker of xdist."""
+        requests, unhit = getattr(node, "workeroutput", {}).get("trizone", (0, []))
+        self._requests += requests
+        self._run.unhit += unhit
+
+    def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
+        """Print the count and the warnings."""
+        if not config.option.collectonly:
+            for line in summary(self._requests, self._run.unhit):
+                terminalreporter.write_line(line, yellow=line.startswith("Warning"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _trizone_session(request: pytest.FixtureRequest) -> None:
+    request.config.stash[PLUGIN].seed_early(request, ("session",))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _trizone_module(request: pytest.FixtureRequest) -> None:
+    request.config.stash[PLUGIN].seed_early(request, ("session", "package", "module"))
+
+
+def has_own_cluster(request: pytest.FixtureRequest) -> bool:
+    """Whether the test names a cluster's fixture, or its project defines its own `trizone_cluster`."""
+    is_redefined = _definitions(request, "trizone_cluster")[-1].func.__module__ != "trizone.pytest_plugin"
+    return is_redefined or not OWN_CLUSTERS.isdisjoint(request.fixturenames)
+
+
+def _definitions(request: pytest.FixtureRequest, name: str) -> Any:
+    """A fixture's definitions for the current test, the closest last. pytest has no public way to ask."""
+    test: Any = request._pyfuncitem
+    return request._fixturemanager.getfixturedefs(name, test if pytest.version_tuple >= (8, 1) else test.nodeid)

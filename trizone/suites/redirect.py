@@ -1,0 +1,140 @@
+"""Sends every DynamoDB and Streams request of botocore and aiobotocore to the test server.
+
+The patches are on classes, so they also reach clients that already exist. A request's URL changes after it is signed
+and before any mock sees it. The other patches only help it to arrive.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from copy import copy
+from io import BytesIO
+from json import loads
+from types import ModuleType
+from typing import Any, Final, TypeAlias
+from urllib.parse import quote, urlsplit
+
+from trizone.local.own_clusters import is_own_cluster
+from trizone.suites.child import ServerProcess, moto_account
+from trizone.suites.connections import RawReply, ServerConnections
+from trizone.suites.patches import Patches
+
+SERVICES: Final = ("dynamodb", "streams.dynamodb")
+AWS_DOMAINS: Final = (".amazonaws.com", ".amazonaws.com.cn", ".api.aws")
+MOTO_STUBBER: Final = "moto.core.botocore_stubber"
+ENDPOINT_FROM_VARIABLE: Final = "ConfiguredEndpointProvider._get_endpoint_url_environment_service"
+_Method: TypeAlias = Callable[..., Any]
+
+
+class Redirect:
+    """`on_create(region, table, was_for_aws)` hears of each CreateTable. `region` is that of the latest request."""
+
+    def __init__(self, server: ServerProcess, patches: Patches, on_create: Callable[[str, str, bool], None]) -> None:
+        self.region = ""
+        self.connections = ServerConnections(server.port)
+        self._endpoint = server.endpoint
+        self._on_create = on_create
+        self._unpatched: tuple[object, ...] = ()
+        patches.wrap("botocore.endpoint", "Endpoint.prepare_request", self._prepare, is_required=True)
+        patches.wrap("botocore.httpsession", "URLLib3Session.send", self._send)
+        patches.wrap("botocore.httpsession", "ProxyConfiguration.proxy_url_for", self._proxy_for)
+        patches.wrap("botocore.configprovider", ENDPOINT_FROM_VARIABLE, self._hide)
+        patches.wrap("botocore.signers", "RequestSigner.sign", _sign)
+        patches.wrap("aiobotocore.signers", "AioRequestSigner.sign", _sign)
+        patches.wrap(MOTO_STUBBER, "BotocoreStubber.__call__", self._answer_as_moto)
+        patches.after_import("aiobotocore.endpoint", self._remember_unpatched)
+
+    def _prepare(self, original: _Method, endpoint: Any, request: Any) -> Any:
+        prepared = original(endpoint, request)
+        if endpoint._endpoint_prefix not in SERVICES or is_own_cluster(prepared.url):
+            return prepared
+        self.region = region = request.context.get("client_region") or _signed_region(prepared)
+        if _header(prepared, "X-Amz-Target").endswith(".CreateTable"):
+            with suppress(ValueError, LookupError, TypeError):
+                host = urlsplit(prepared.url).hostname or ""
+                self._on_create(region, loads(prepared.body)["TableName"], host.endswith(AWS_DOMAINS))
+        prepared.url = f"{self._endpoint}/key/{quote(moto_account())}{region and f'/region/{quote(region)}'}/"
+        prepared.trizone_seconds = getattr(request.context.get("client_config"), "read_timeout", None)
+        prepared.trizone_may_block = not type(endpoint).__module__.startswith("aiobotocore") or self._expects_moto()
+        return prepared
+
+    def _send(self, original: _Method, session: Any, request: Any) -> Any:
+        if not self._is_redirected(request):
+            return original(session, request)
+        from botocore.awsrequest import AWSResponse
+
+        status, headers, body = self._post(request)
+        return AWSResponse(request.url, status, headers, _ReplyBody(body))
+
+    def _answer_as_moto(self, original: _Method, stubber: Any, event_name: str, request: Any, **others: Any) -> Any:
+        """Answer where moto would, with its classes: suites patch botocore to expect those, or to forbid sending."""
+        if not self._is_redirected(request):
+            return original(stubber, event_name, request, **others)
+        if not (stubber.enabled and request.trizone_may_block):
+            return None
+        moto, (status, headers, body) = sys.modules[MOTO_STUBBER], self._post(request)
+        return moto.AWSResponse(request.url, status, headers, moto.MockRawResponse(body))
+
+    def _post(self, request: Any) -> RawReply:
+        from botocore.exceptions import ConnectionClosedError, ReadTimeoutError
+
+        path, body = request.url.removeprefix(self._endpoint), request.body or b""
+        try:
+            content = body.encode() if isinstance(body, str) else body
+            return self.connections.post(path, request.headers, content, request.trizone_seconds)
+        except TimeoutError as error:
+            raise ReadTimeoutError(endpoint_url=request.url, error=error) from None
+        except OSError as error:
+            raise ConnectionClosedError(endpoint_url=request.url, error=error, request=request) from None
+
+    def _is_redirected(self, request: Any) -> bool:
+        return hasattr(request, "trizone_seconds") and request.url.startswith(f"{self._endpoint}/")
+
+    def _proxy_for(self, original: _Method, configuration: Any, url: str) -> Any:
+        return None if url.startswith(f"{self._endpoint}/") else original(configuration, url)
+
+    def _hide(self, original: _Method, provider: Any) -> Any:
+        """The endpoint variables are for child processes. Clients here keep the endpoint that they would have had."""
+        return None if (url := original(provider)) == self._endpoint else url
+
+    def _remember_unpatched(self, module: ModuleType) -> None:
+        self._unpatched = _response_path(module)
+
+    def _expects_moto(self) -> bool:
+        """Whether the suite has adapted aiobotocore to moto's responses, after which real ones may not work."""
+        return _response_path(sys.modules["aiobotocore.endpoint"]) != self._unpatched
+
+
+class _ReplyBody(BytesIO):
+    def stream(self) -> Iterator[bytes]:
+        yield self.read()
+
+
+def _response_path(module: ModuleType) -> tuple[object, ...]:
+    return module.convert_to_response_dict, module.AioEndpoint._send, module.AioEndpoint._do_get_response
+
+
+def _sign(original: _Method, signer: Any, operation_name: str, request: Any, *arguments: Any, **keywords: Any) -> Any:
+    """Leave a request unsigned if there are no credentials, or if fetching them would call AWS."""
+    credentials = signer._credentials
+    needs_aws = credentials is None or hasattr(credentials, "refresh_needed")
+    if needs_aws and signer.signing_name == "dynamodb" and not is_own_cluster(request.url):
+        from botocore import UNSIGNED
+
+        request.context.setdefault("client_region", signer.region_name)
+        request.context["auth_type"] = "none"
+        signer = copy(signer)
+        signer._signature_version = UNSIGNED
+    return original(signer, operation_name, request, *arguments, **keywords)
+
+
+def _header(request: Any, name: str) -> str:
+    value = request.headers.get(name, "")
+    return value.decode() if isinstance(value, bytes) else str(value)
+
+
+def _signed_region(request: Any) -> str:
+    """For libraries that build requests themselves, such as PynamoDB 5."""
+    return _header(request, "Authorization").rpartition("/dynamodb/")[0].rpartition("/")[2]

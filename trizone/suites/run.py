@@ -1,0 +1,95 @@
+"""One process's test run on Trizone, for pytest and unittest alike."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from typing import ClassVar
+
+from trizone.local.aws_environment import ENDPOINT_VARIABLES, NO_REQUESTS, region_in
+from trizone.local.terminal import counted, printable
+from trizone.suites.child import ServerProcess
+from trizone.suites.lifetimes import TableLifetimes
+from trizone.suites.patches import Patches
+from trizone.suites.redirect import Redirect
+
+
+class SuiteRun:
+    """Starts the server and redirects requests until `close`. `unhit` has a line for each fault without a hit."""
+
+    current: ClassVar[SuiteRun | None] = None
+
+    def __init__(self) -> None:
+        self.unhit: list[str] = []
+        self._stack = stack = ExitStack()
+        self.process = ServerProcess()
+        stack.callback(self.process.close)
+        patches = Patches()
+        stack.callback(patches.close)
+        self.tables = TableLifetimes(self.process, patches)
+        self._redirect = Redirect(self.process, patches, self.tables.created)
+        stack.callback(self._redirect.connections.close)
+        self._inherited = {name: os.environ.get(name) for name in ENDPOINT_VARIABLES}
+        variables = dict.fromkeys(ENDPOINT_VARIABLES, self.process.endpoint)
+        stack.enter_context(_environment(variables | {"AWS_EC2_METADATA_DISABLED": "true"}))
+        stack.callback(setattr, SuiteRun, "current", SuiteRun.current)
+        SuiteRun.current = self
+
+    def close(self) -> None:
+        """Undo the patches and stop the server."""
+        self._stack.close()
+
+    def region_of(self, table: str = "") -> str:
+        """The region with this table. Among several, or without one, that of the latest request or the environment."""
+        regions = self.process.call("regions", table=table)
+        return str(self._redirect.region if self._redirect.region in regions else [*regions, region_in(os.environ)][0])
+
+    @contextmanager
+    def without_endpoint_variables(self) -> Iterator[None]:
+        """For a test that points its child processes at a cluster of its own."""
+        with _environment(self._inherited):
+            yield
+
+    def end_faults(self, test: str) -> None:
+        """End the faults of this test, and note those that no request has met."""
+        if self.tables.keeps_faults:
+            self.tables.keeps_faults = False
+            self.unhit += [f"{fault} in {test}" for fault in self.process.call("end_faults")]
+
+    def take_latest(self) -> str:
+        """The last requests since the previous call, a line each."""
+        with suppress(RuntimeError):
+            return "\n".join(map(printable, self.process.call("take_latest")))
+        return "Trizone's server has ended."
+
+    def requests(self) -> int:
+        """How many requests have arrived; 0 if the server has died."""
+        with suppress(RuntimeError):
+            return int(self.process.call("requests"))
+        return 0
+
+
+def summary(requests: int, unhit: Sequence[str]) -> list[str]:
+    """The lines for the end of a run."""
+    advice = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
+    first = f"Trizone served {counted(requests, 'request')}." if requests else f"{NO_REQUESTS} {advice}"
+    return [first, *(printable(f"Warning: a fault was never hit: {each}") for each in unhit)]
+
+
+@contextmanager
+def _environment(variables: Mapping[str, str | None]) -> Iterator[None]:
+    before = {name: os.environ.get(name) for name in variables}
+    _set_variables(variables)
+    try:
+        yield
+    finally:
+        _set_variables(before)
+
+
+def _set_variables(variables: Mapping[str, str | None]) -> None:
+    for name, value in variables.items():
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value

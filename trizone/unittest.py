@@ -1,0 +1,57 @@
+"""`python -m trizone.unittest` is `python -m unittest` on Trizone. See docs/using/existing-tests.md."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import unittest
+from contextlib import ExitStack
+from typing import Any
+
+from trizone.suite import install
+from trizone.suites.run import SuiteRun
+
+__all__ = ["main"]
+
+
+def main() -> None:
+    """Run the tests that the command line names, and exit as unittest does."""
+    parser = argparse.ArgumentParser("python -m trizone.unittest", add_help=False, allow_abbrev=False)
+    parser.add_argument("--trizone-reset", action="store_true")
+    parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath)
+    options, others = parser.parse_known_args()
+    install()
+    run = SuiteRun.current
+    assert run is not None
+    run.tables.use_seed(options.trizone_seed or "")
+    runner = _runner(run, resets=bool(options.trizone_reset or options.trizone_seed))
+    unittest.main(module=None, argv=[parser.prog, *others], testRunner=runner)
+
+
+def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:
+    current_test = ExitStack()
+
+    class Result(unittest.TextTestResult):
+        def startTest(self, test: unittest.TestCase) -> None:  # noqa: N802
+            run.take_latest()
+            if resets:
+                current_test.enter_context(run.tables.temporary_tables())
+            current_test.callback(run.end_faults, test.id())
+            super().startTest(test)
+
+        def stopTest(self, test: unittest.TestCase) -> None:  # noqa: N802
+            super().stopTest(test)
+            current_test.close()
+
+        def _exc_info_to_string(self, error: Any, test: unittest.TestCase) -> str:
+            text: str = super()._exc_info_to_string(error, test)  # type: ignore[misc]
+            return f"{text}\nLast requests to Trizone:\n{latest}\n" if (latest := run.take_latest()) else text
+
+    class Runner(unittest.TextTestRunner):
+        resultclass: Any = Result
+
+    return Runner
+
+
+if __name__ == "__main__":
+    main()
