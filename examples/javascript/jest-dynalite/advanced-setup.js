@@ -1,0 +1,1 @@
+require("jest-dynalite").setup(__dirname);

@@ -1,0 +1,1 @@
+module.exports = { setupFiles: ["./advanced-setup.js"], setupFilesAfterEnv: ["jest-dynalite/withDb"] };

@@ -1,0 +1,1 @@
+"""Whole JavaScript test suites, run with their own runners."""
