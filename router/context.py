@@ -54,6 +54,10 @@ class RequestContext(msgspec.Struct, kw_only=True):
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""
     held_s: float = 0.0
     """How long the answer was held back on purpose, which does not make the request slow."""
+    tag: int = 0
+    """Not 0 for an SDK's first attempt at a write. It differs between requests, even if their invocation ids do not."""
+    is_retry: bool = False
+    """Whether the SDK has given this attempt at a write another number than 1."""
     _once: bytes = b""
 
     def new_id(self) -> str:
@@ -74,7 +78,11 @@ class RequestContext(msgspec.Struct, kw_only=True):
 
     def without_invocation_id(self) -> RequestContext:
         """A copy whose writes share no operation id with the SDK's other attempts."""
-        return msgspec.structs.replace(self, invocation_id="", _once=b"")
+        return msgspec.structs.replace(self, invocation_id="", tag=0, is_retry=False, _once=b"")
+
+    def with_invocation_id(self, invocation_id: str) -> RequestContext:
+        """A copy whose operation ids derive from this invocation id."""
+        return msgspec.structs.replace(self, invocation_id=invocation_id, _once=b"")
 
     def _source(self) -> bytes:
         if not self.invocation_id:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 import msgspec
 from msgspec.structs import replace
 
+from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError, TableLockedError
@@ -120,6 +121,7 @@ class Gateway:
         self._usage = usage_feed.UsageFeed(self._prefix, self._clock)
         self._unsupported = UnsupportedOperations()
         self._numbers = count(FIRST_NUMBER)
+        self._tags = count(crc32(self._prefix.encode()))
         self._tasks: set[asyncio.Task[None]] = set()
 
     def handle(self, received: HttpRequest, respond: Respond) -> None:
@@ -260,7 +262,7 @@ class Gateway:
     ) -> RequestContext:
         headers = received.headers
         invocation_id = headers.get(b"amz-sdk-invocation-id", b"").decode("latin-1")
-        return replace(
+        context = replace(
             self._context,
             request_id=received.request_id,
             operation=operation.name,
@@ -270,6 +272,12 @@ class Gateway:
             host=headers.get(b"host", b"").decode("latin-1"),
             caller=caller,
         )
+        if operation.may_write and invocation_id and b"amz-sdk-request" in headers:
+            if may_be_retry(headers):
+                context.is_retry = True
+            elif context.catalog.topology.enabled(Feature.FIRST_ATTEMPTS):
+                context.tag = next(self._tags) % 0xFFFFFFFF + 1
+        return context
 
     def _run(self, plan: Plan, journey: _RequestHandler) -> None:
         if isinstance(plan, Single):

@@ -47,7 +47,8 @@ async def start_restore(
     if region:
         check_encryption(body)
     name, now, catalog = body["TargetTableName"], context.clock.wall(), context.catalog
-    table_id = str(uuid.UUID(int=context.operation_id(0) << 64 | context.operation_id(1), version=4))
+    await catalog.refresh()
+    table_id = _table_id(context)
     definition = with_overrides(restored_table(table, name, table_id, now), body, context.region, context.account_id)
     require_table_features(definition, context)
     summary: dict[str, str | float | bool] = {
@@ -68,6 +69,22 @@ async def start_restore(
         raise _exists(name)
     restore = job.details(Restore)
     return orjson.dumps({"TableDescription": _description(restore, context)})
+
+
+def _table_id(context: RequestContext) -> str:
+    """Calls with equal ids take the TableIds of one sequence: a first attempt the next, and a retry the last.
+
+    A first attempt that arrives after its retry finds the name taken. So a restore works without the ledger.
+    """
+
+    def nth(number: int) -> str:
+        high, low = context.operation_id(2 * number), context.operation_id(2 * number + 1)
+        return str(uuid.UUID(int=high << 64 | low, version=4))
+
+    used = 0
+    while JOBS.get(context.catalog.topology.records, restore_job_id(nth(used))) is not None:
+        used += 1
+    return nth(used if context.tag else max(0, used - 1))
 
 
 async def _check_key(folder: TableFolder, source: ArchivedPeriod) -> None:

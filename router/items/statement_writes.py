@@ -46,7 +46,7 @@ class StatementWrite:
         """The write on its own; `index` is its number in a batch."""
         assert not isinstance(self.operation, storage_pb2.Check)
         operation_id = context.operation_id(index)
-        return Call(self.table, self.row, self.operation, operation_id, request_id=context.request_id)
+        return Call(self.table, self.row, self.operation, operation_id, request_id=context.request_id, tag=context.tag)
 
     def error(self, error: ApiError) -> ApiError:
         """The error in PartiQL's terms: an INSERT's failed condition means a duplicate item."""

@@ -24,6 +24,7 @@ from trizone.dynamo.errors import ApiError, token_mismatch, transaction_in_progr
 from trizone.dynamo.table import Table
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.router.context import RequestContext
+from trizone.router.transactions.invocations import find_ledger, with_unique_invocation
 from trizone.router.transactions.keep_alive import KeepAlive
 from trizone.router.transactions.requests import (
     Done,
@@ -79,6 +80,7 @@ class Coordinator:
         self._members = members
         self._items = [member.place for member in members]
         self._identity = identity
+        self._is_identified = identity.token
         self._began = context.clock.boottime()
         self._superseded = 0  # attempts that were refused, or met an expired commit of another attempt
 
@@ -156,15 +158,16 @@ class Coordinator:
         return result
 
     def _call(self, part: Part[TransactionAction], operation: NodeOperation, operation_id: int) -> Call:
-        return Call(
-            part.table, part.key, operation, operation_id, request_id=self._context.request_id, brief=self._brief
-        )
+        request_id, tag = self._context.request_id, self._context.tag
+        return Call(part.table, part.key, operation, operation_id, request_id=request_id, brief=self._brief, tag=tag)
 
     # --- two phases ---
 
     async def _attempt(self, parts: Sequence[Part[TransactionAction]]) -> Done | Replayed | None:
         """One attempt; None when another one must be made. Raises ApiError."""
-        table = await self._ledger()
+        table = await find_ledger(self._context)
+        if not self._is_identified:
+            await self._identify()
         attempt = self._context.random.bytes(16)
         keep_alive = KeepAlive(self._context, table, self._identity.transaction, attempt)
         try:
@@ -286,13 +289,12 @@ class Coordinator:
 
     # --- the ledger ---
 
-    async def _ledger(self) -> Table:
-        """The ledger's table; auto-admin makes it when the first transaction needs it."""
-        catalog = self._context.catalog
-        if (table := catalog.topology.internal_table(ledger.PURPOSE)) is None:
-            await catalog.refresh()
-            table = catalog.topology.internal_table(ledger.PURPOSE)
-        return table or await catalog.changes.create_table(ledger.ledger_table(self._context.clock.wall()))
+    async def _identify(self) -> None:
+        """Give a transaction without a token a key that no other call of the SDK has."""
+        named = await with_unique_invocation(self._context)
+        if named is not self._context:
+            self._identity = msgspec.structs.replace(self._identity, transaction=bytes.fromhex(named.invocation_id))
+        self._is_identified = True
 
     async def _ledger_if_available(self) -> Table | None:
         """None while no ledger exists and no auto-admin can create it: one partition can do without."""
@@ -300,7 +302,7 @@ class Coordinator:
         if not catalog.watching:
             return catalog.topology.internal_table(ledger.PURPOSE)
         try:
-            return await self._ledger()
+            return await find_ledger(self._context)
         except ApiError:
             return None
 

@@ -15,6 +15,7 @@ from trizone.formats.manifests import transfer_id
 from trizone.formats.reader import missing_library
 from trizone.router.context import RequestContext
 from trizone.router.tables.table_description import table_arn
+from trizone.router.transactions.invocations import with_unique_invocation
 from trizone.router.transfers.transfer import Transfer
 
 TOKEN_SECONDS: Final = 8 * 3600
@@ -22,8 +23,10 @@ DETAIL_BYTES_MAX: Final = 48 << 10
 """Every process holds every job."""
 
 
-def with_defaults(body: dict[str, Any], context: RequestContext, **defaults: str) -> dict[str, Any]:
+async def with_defaults(body: dict[str, Any], context: RequestContext, **defaults: str) -> dict[str, Any]:
     """The request with a client token and these defaults. The token is the same for an SDK's retries."""
+    if "ClientToken" not in body:
+        context = await with_unique_invocation(context)
     token = uuid.UUID(int=context.operation_id(0) << 64 | context.operation_id(1), version=4)
     return {"ClientToken": str(token), **defaults, **body}
 

@@ -112,14 +112,17 @@ class WriteBatchBuilder:
         match command:
             case commands.WriteCommand():
                 self._write(command.key, command.stored, command.old_size, position)
-                return command.operation_id
+                if command.tagged_id:
+                    self._add_ids([command.operation_id], position)
+                return command.tagged_id or command.operation_id
             case WritesCommand():
                 self._stamp = max(self._stamp, command.stamp)
                 for key, stored, old_size in command.rows:
                     self._write(key, stored, old_size, position)
                 self._tokens.add(command, position)
-                self._add_ids(command.operation_ids, position)
-                return command.shared_id
+                ids = [command.shared_id] if command.shared_id else command.operation_ids
+                self._add_ids(ids + command.tagged_ids, position)  # in this order, no id outlives its tagged one
+                return 0
             case commands.SchemaCommand():
                 first = self.schema is None and self._store.meta(SCHEMA) is None
                 self.schema = decode_table(command.definition)

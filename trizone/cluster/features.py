@@ -95,6 +95,9 @@ class Feature(IntEnum):
     """A restarted node asks its peers and auto-admin what they have heard of it, and auto-admin's members count their
     flushes. Failures mark damage with a flag."""
 
+    FIRST_ATTEMPTS = 24
+    """Routers tag the writes of an SDK's first attempt, and leaders log their tagged ids: the TAGGED_WRITE entry."""
+
 
 SUPPORTED_LEVEL = int(max(Feature))
 """The highest level that this version can read."""

@@ -15,6 +15,9 @@ A coordinator whose prepares take long keeps changing the row, so that it is not
 A transaction within one partition is decided there, and only *claims* its token here, so that a different request with
 that token is refused whatever items it names. The row counts the claims. A cancelled transaction releases its claim.
 
+Rows of another kind hold, as their payload, the name of the latest SDK call with a given invocation id and body
+(`router.transactions.invocations`). `overtaken` marks one whose retry arrived before its first attempt.
+
 Rows stay for 10 minutes after their last change.
 """
 
@@ -201,6 +204,28 @@ def add_claims(transaction: bytes, payload: bytes, count: int) -> storage_pb2.Up
         "ADD claims :count, version :one",
         "attribute_not_exists(attempt) AND claims >= :one AND payload = :payload",
         {":payload": _binary(payload), ":count": {"N": str(count)}, ":one": {"N": "1"}},
+    )
+
+
+def first_attempt(key: bytes, name: bytes, now_ms: int) -> storage_pb2.Update:
+    """Give the latest call this name, unless its retry has come first. Returns the new row."""
+    update = _update(
+        key,
+        "SET payload = if_not_exists(overtaken, :name), #at = :now REMOVE overtaken ADD version :one",
+        "attribute_not_exists(attempt)",
+        {":name": _binary(name), ":now": {"N": str(now_ms)}, ":one": {"N": "1"}},
+    )
+    update.return_values = storage_pb2.Update.ALL_NEW
+    return update
+
+
+def later_attempt(key: bytes, now_ms: int) -> storage_pb2.Update:
+    """Record a call with an empty name, whose first attempt has not arrived. Fails if there is any row."""
+    return _update(
+        key,
+        "SET overtaken = :name, #at = :now ADD version :one",
+        "attribute_not_exists(id)",
+        {":name": _binary(b""), ":now": {"N": str(now_ms)}, ":one": {"N": "1"}},
     )
 
 

@@ -24,7 +24,7 @@ async def create_stack(request: StackRequest) -> Body:
     if "OnFailure" in body and body.get("DisableRollback"):
         raise validation("You can specify either DisableRollback or OnFailure, but not both.")
     if (stack := await request.find()) is not None:
-        if _is_repeated(request, stack):
+        if await _is_repeated(request, stack):
             return {"StackId": stack.id}
         raise _exists(request)
     stack, seed = _new_stack(request), request.context.new_id()
@@ -39,7 +39,7 @@ async def create_stack(request: StackRequest) -> Body:
 async def update_stack(request: StackRequest) -> Body:
     """UpdateStack."""
     stack, seed = await request.stack(), request.context.new_id()
-    if not _is_repeated(request, stack):
+    if not await _is_repeated(request, stack):
         _check_updatable(stack)
         planned = await request.plan(stack, await request.input(stack.input), seed)
         if planned.plan.is_empty:
@@ -53,7 +53,7 @@ async def update_stack(request: StackRequest) -> Body:
 async def delete_stack(request: StackRequest) -> Body:
     """DeleteStack. As on AWS, a missing stack is no error."""
     stack, retained = await request.find(), request.body.get("RetainResources", ())
-    if stack is None or stack.status in ("DELETE_IN_PROGRESS", "DELETE_COMPLETE") or _is_repeated(request, stack):
+    if stack is None or stack.status in ("DELETE_IN_PROGRESS", "DELETE_COMPLETE") or await _is_repeated(request, stack):
         return {}
     if stack.is_protected:
         raise validation(f"Stack [{stack.name}] cannot be deleted while TerminationProtection is enabled")
@@ -95,7 +95,7 @@ async def create_change_set(request: StackRequest) -> Body:
     names.check_new(name := body["ChangeSetName"], "changeSetName")
     stack = await request.find()
     if stack is not None and (known := await store.change_set(stack, name)) is not None:
-        if known.token and known.token == request.token():
+        if known.token and known.token == await request.token():
             return {"Id": known.id, "StackId": stack.id}
         if known.generation == stack.generation:
             raise _exists(request, f"ChangeSet [{name}]")
@@ -119,7 +119,7 @@ async def create_change_set(request: StackRequest) -> Body:
         if not await store.save(stack):
             raise _exists(request)
     arn, now = request.arn("changeSet", name, seed, stack.name), context.clock.wall()
-    added = ChangeSet(name, arn, now, stack.generation, seed, planned.wanted, planned.plan, token=request.token())
+    added = ChangeSet(name, arn, now, stack.generation, seed, planned.wanted, planned.plan, token=await request.token())
     added.description, added.on_failure = body.get("Description", ""), body.get("OnStackFailure", "")
     if not await store.add_change_set(stack, added):
         raise _exists(request, f"ChangeSet [{name}]")
@@ -129,7 +129,7 @@ async def create_change_set(request: StackRequest) -> Body:
 async def execute_change_set(request: StackRequest) -> Body:
     """ExecuteChangeSet. It plans again, with this caller and today's tables."""
     stack, change_set = await request.change_set()
-    if _is_repeated(request, stack):
+    if await _is_repeated(request, stack):
         return {}
     if (status := execution_status(stack, change_set)) != "AVAILABLE":
         reason = f"ChangeSet [{change_set.id}] cannot be executed in its current execution status of [{status}]"
@@ -177,13 +177,13 @@ async def _operation(request: StackRequest, stack: Stack, doomed: list[TableLoss
     if keys:
         raise ApiError("TableHasItems", stack.input.hide_in_value(sentence), reasons=[{"AtRisk": keys}])
     stack.token = request.body.get("ClientRequestToken", "")
-    if token := request.token():
+    if token := await request.token():
         stack.tokens = dict([*stack.tokens.items(), (token, request.context.operation)][-TOKENS_KEPT:])
     return StackOperation(stack, request.store, request.calls, guard)
 
 
-def _is_repeated(request: StackRequest, stack: Stack) -> bool:
-    operation = stack.tokens.get(token := request.token())
+async def _is_repeated(request: StackRequest, stack: Stack) -> bool:
+    operation = stack.tokens.get(token := await request.token())
     if operation not in (None, request.context.operation):
         raise ApiError("TokenAlreadyExistsException", f"The token {token} was used for another operation.")
     return operation is not None

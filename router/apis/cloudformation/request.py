@@ -21,6 +21,7 @@ from trizone.router.stacks.model import ChangeSet, Stack, StackInput, StackPlan
 from trizone.router.stacks.planning import make_plan
 from trizone.router.stacks.store import StackStore, check_size
 from trizone.router.tables.tags import tags_of
+from trizone.router.transactions.invocations import with_unique_invocation
 from trizone.templates.parameters import declared_parameters
 from trizone.templates.stack import StackScope, StackTemplate, TemplateError, parse
 
@@ -46,6 +47,7 @@ class StackRequest:
     def __init__(self, body: Body, context: RequestContext) -> None:
         self.body, self.context, self.name = body, context, names.stack_name(body)
         self.store, self.calls = StackStore(context), StackCalls(context, partial(rehearse, context), self.name)
+        self._token: str = body.get("ClientRequestToken") or body.get("ClientToken") or ""
 
     async def find(self) -> Stack | None:
         """A deleted stack is found only by its ARN."""
@@ -76,11 +78,11 @@ class StackRequest:
         """Of a stack or change set."""
         return names.arn(self.context.region, self.context.account_id, *parts)
 
-    def token(self) -> str:
+    async def token(self) -> str:
         """The client's token, or else the id that an SDK's retries share."""
-        return str(
-            self.body.get("ClientRequestToken") or self.body.get("ClientToken") or self.context.invocation_id[:128]
-        )
+        if not self._token:
+            self._token = (await with_unique_invocation(self.context)).invocation_id[:128]
+        return self._token
 
     async def template(self) -> str:
         """The request's own."""

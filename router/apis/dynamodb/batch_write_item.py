@@ -176,6 +176,7 @@ def _call(group: list[_WriteTarget], context: RequestContext, *, brief: bool) ->
         context.operation_id(first.index),
         request_id=context.request_id,
         brief=brief,
+        tag=context.tag,
     )
 
 

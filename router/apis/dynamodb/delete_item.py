@@ -45,7 +45,15 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             condition=wire_condition(compiled, body),
             return_old=body.get("ReturnValues") == "ALL_OLD",
         )
-        call = Call(table, row, delete, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
+        call = Call(
+            table,
+            row,
+            delete,
+            context.operation_id(),
+            request_id=context.request_id,
+            brief=is_brief(body),
+            tag=context.tag,
+        )
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

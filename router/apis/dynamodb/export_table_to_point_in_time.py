@@ -31,9 +31,9 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     name = name_in_arn(body["TableArn"], context)
     _check_type(body)
     check_output(body, "S3Prefix")
-    request = with_defaults(body, context, ExportFormat="DYNAMODB_JSON", S3SseAlgorithm="AES256")
 
     async def run() -> bytes:
+        request = await with_defaults(body, context, ExportFormat="DYNAMODB_JSON", S3SseAlgorithm="AES256")
         job = await earlier_job(EXPORT, request, context)
         if job is None:
             table = await look_up(name, context)

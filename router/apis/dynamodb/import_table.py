@@ -24,10 +24,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation(
             f"Invalid Request: Unsupported InputFormatOptions for the given input format: {body['InputFormat']}."
         )
-    request = with_defaults(body, context, InputCompressionType="NONE")
-    table = msgspec.structs.replace(table_of(request["TableCreationParameters"], context), loading="import")
+    table = msgspec.structs.replace(table_of(body["TableCreationParameters"], context), loading="import")
 
     async def run() -> bytes:
+        request = await with_defaults(body, context, InputCompressionType="NONE")
         job = await earlier_job(IMPORT, request, context)
         if job is None or not job.running:
             existing = context.catalog.topology.table_named(table.name)

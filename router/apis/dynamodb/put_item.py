@@ -57,7 +57,15 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
             put.key, put.item, put.size, put.return_old = key, dump(item), size, return_old
             if condition is not None:
                 put.condition.CopyFrom(condition)
-        call = Call(table, key, put, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
+        call = Call(
+            table,
+            key,
+            put,
+            context.operation_id(),
+            request_id=context.request_id,
+            brief=is_brief(body),
+            tag=context.tag,
+        )
         return Single(call, lambda reply: write_body(reply, body, table, item))
 
     return with_table(context, body["TableName"], for_table)

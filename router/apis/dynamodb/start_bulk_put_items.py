@@ -21,10 +21,10 @@ from trizone.router.transfers.transfer import BULK_PUT, Transfer
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request and start its job."""
     check_output(body["OutputS3Configuration"], "S3KeyPrefix")
-    request = with_defaults(body, context, PerformanceTier="STANDARD")
-    request["InputS3Configuration"] = {"InputCompressionType": "NONE", **body["InputS3Configuration"]}
 
     async def run() -> bytes:
+        request = await with_defaults(body, context, PerformanceTier="STANDARD")
+        request["InputS3Configuration"] = {"InputCompressionType": "NONE", **body["InputS3Configuration"]}
         job = await earlier_job(BULK_PUT, request, context)
         if job is None:
             table = await find_table(body["TableName"], context)

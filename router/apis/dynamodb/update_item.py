@@ -44,7 +44,15 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
                 raise update_too_large()
         row = row_key(table.keys, table.attribute_types, key)
         update = wire_update(row, key, compiled, body)
-        call = Call(table, row, update, context.operation_id(), request_id=context.request_id, brief=is_brief(body))
+        call = Call(
+            table,
+            row,
+            update,
+            context.operation_id(),
+            request_id=context.request_id,
+            brief=is_brief(body),
+            tag=context.tag,
+        )
         return Single(call, lambda reply: write_body(reply, body, table, key))
 
     return with_table(context, body["TableName"], for_table)

@@ -4,6 +4,7 @@ Layout, little endian, after one byte of format version and one byte of command:
 
 * WRITE: operation id (8), old size (4), key length (2), stored length (4), then key, stored item (dynamo.codec; a
   tombstone for a delete) and the reply, as the serialized `WriteReply` that a retried request is answered with.
+* TAGGED_WRITE: as WRITE, followed by the tagged id (8) of a first attempt.
 * SCHEMA: the table's description as JSON. It is the only way in which apply learns of a schema.
 * WRITES, GROUP, TRANSACT: see `writes`.
 * PREPARE, COMMIT, CANCEL: see `transactions`.
@@ -35,7 +36,7 @@ from trizone.storagenode.state.commands import transaction_groups as groups
 from trizone.storagenode.state.commands import writes as writes_command
 
 FORMAT_VERSION = 1
-WRITE, SCHEMA = 1, 2
+WRITE, SCHEMA, TAGGED_WRITE = 1, 2, 5
 
 _PREFIX = struct.Struct("<BB")
 _WRITE = struct.Struct("<BBQIHI")
@@ -54,6 +55,7 @@ class WriteCommand(msgspec.Struct, frozen=True):
     stored: bytes
     old_size: int
     reply: bytes
+    tagged_id: int = 0
 
 
 class SchemaCommand(msgspec.Struct, frozen=True):
@@ -84,16 +86,19 @@ Command: TypeAlias = (
 
 
 def _decode_write(payload: bytes) -> WriteCommand:
-    _, _, operation_id, old_size, key_length, stored_length = _WRITE.unpack_from(payload)
+    _, kind, operation_id, old_size, key_length, stored_length = _WRITE.unpack_from(payload)
     key_end = _WRITE.size + key_length
     stored_end = key_end + stored_length
-    return WriteCommand(
-        operation_id, payload[_WRITE.size : key_end], payload[key_end:stored_end], old_size, payload[stored_end:]
-    )
+    key, stored = payload[_WRITE.size : key_end], payload[key_end:stored_end]
+    if kind == WRITE:
+        return WriteCommand(operation_id, key, stored, old_size, payload[stored_end:])
+    tagged_id = int.from_bytes(payload[-8:], "little")
+    return WriteCommand(operation_id, key, stored, old_size, payload[stored_end:-8], tagged_id)
 
 
 _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, WRITE)): _decode_write,
+    bytes((FORMAT_VERSION, TAGGED_WRITE)): _decode_write,
     bytes((FORMAT_VERSION, SCHEMA)): lambda payload: SchemaCommand(payload[2:]),
     bytes((FORMAT_VERSION, writes_command.WRITES)): writes_command.decode_writes,
     bytes((FORMAT_VERSION, writes_command.GROUP)): writes_command.decode_group,
@@ -116,10 +121,13 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
 }
 
 
-def encode_write(operation_id: int, key: bytes, stored: bytes, old_size: int, reply: bytes) -> bytes:
-    """The payload of a WRITE entry."""
-    head = _WRITE.pack(FORMAT_VERSION, WRITE, operation_id, old_size, len(key), len(stored))
-    return b"".join((head, key, stored, reply))
+def encode_write(
+    operation_id: int, key: bytes, stored: bytes, old_size: int, reply: bytes, tagged_id: int = 0
+) -> bytes:
+    """The payload of a WRITE or TAGGED_WRITE entry."""
+    kind, tail = (TAGGED_WRITE, tagged_id.to_bytes(8, "little")) if tagged_id else (WRITE, b"")
+    head = _WRITE.pack(FORMAT_VERSION, kind, operation_id, old_size, len(key), len(stored))
+    return b"".join((head, key, stored, reply, tail))
 
 
 def encode_schema(definition: bytes) -> bytes:

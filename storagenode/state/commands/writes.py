@@ -43,6 +43,8 @@ class WritesCommand(msgspec.Struct, array_like=True):
     """The key of an idempotency token, if there is one. `payload` and `sizes` are as in `TokenRow`."""
     payload: bytes = b""
     sizes: tuple[int, ...] = ()
+    tagged_ids: list[int] = []
+    """Those of the first attempts among the writes. Older versions ignore the field."""
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -41,6 +41,12 @@ def calls_of(request: storage_pb2.Request, part: slice) -> list[WriteCall]:
     return [WriteCall(request.operation_id, _columns(operation))]  # a Batch
 
 
+def tags_of(request: storage_pb2.Request, first: int, count: int) -> list[int]:
+    """The tags of `count` calls, from index `first` on."""
+    tags = request.tags[:]
+    return tags[first : first + count] if len(tags) > 1 else (tags or [0]) * count
+
+
 def _columns(writes: storage_pb2.Writes | storage_pb2.Batch, part: slice = _ALL) -> list[ItemWrite]:
     return [
         PlainPut(key, item, size) if item else storage_pb2.Delete(key=key)

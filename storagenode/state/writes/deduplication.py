@@ -1,4 +1,7 @@
-"""Recognises a retried write by its operation id, whether the first attempt is in flight, applied or wrote nothing."""
+"""Recognises a retried write by its operation id, whether the first attempt is in flight, applied or wrote nothing.
+
+A client may repeat its ids, so a second first attempt is a new write (docs/developing/retries.md).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.writes.calls import WriteCall
 from trizone.storagenode.state.writes.decisions import Answer, Repeat, Result
-from trizone.storagenode.state.writes.operation_ids import OperationIds
+from trizone.storagenode.state.writes.operation_ids import OperationIds, is_tagged, tagged
 from trizone.storagenode.state.writes.results import result_at
 from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage.store import Store
@@ -32,21 +35,48 @@ class Deduplication:
             for row in store.operation_ids():
                 self.applied.add_all(*row)
 
-    def earlier_answer(self, call: WriteCall, request_id: str) -> Repeat | Answer | None:
-        """The first answer, if the call is a retry. `request_id` is that of its HTTP request."""
-        operation_id, applied = call.operation_id, self._store.applied().position
-        if joined := self.in_flight.get(operation_id):
-            position, first = joined
-            return Answer(first if isinstance(first, Result) else reply_from(first, operation_id), position)
-        if (applied_at := self.applied.find(operation_id)) is not None:
-            return Repeat(applied_at, operation_id)
-        if (answer := self.unwritten.find(operation_id, applied, request_id)) is not None:
-            return answer
-        if isinstance(call.transaction, storage_pb2.Prepare):  # an ancestor may have run the whole transaction
-            whole = call.transaction.single_round_id
-            applied_at = self.applied.find(whole)
-            return self.unwritten.find(whole, applied) if applied_at is None else Repeat(applied_at, whole)
-        return None
+    def earlier_answer(self, call: WriteCall, request_id: str, tag: int) -> Repeat | Answer | None:
+        """The first answer, if the call is a retry. `request_id` and `tag` are those of its HTTP request."""
+        if not isinstance(call.transaction, storage_pb2.Prepare):
+            return self._answer(call.operation_id, request_id, tag)
+        # A prepare's own id is random, but an ancestor may have run the whole transaction.
+        return self._answer(call.operation_id, request_id, 0) or self._answer(call.transaction.single_round_id, "", tag)
+
+    def _answer(self, operation_id: int, request_id: str, tag: int) -> Repeat | Answer | None:
+        position, unwritten = self._position(operation_id), self.unwritten.get(operation_id)
+        if not position and unwritten.answer is None:
+            return None
+        applied = self._store.applied().position
+        if tag:
+            tagged_id = tagged(operation_id, tag)
+            if own_position := self._position(tagged_id):
+                return self._logged(tagged_id, operation_id, own_position)
+            own_id = operation_id if unwritten.tag == tag else tagged_id
+            if self.unwritten.get(own_id).tag:
+                if (own := self.unwritten.find(own_id, applied, request_id)) is not None:
+                    return own
+            elif unwritten.tag or (position and self._was_first_attempt(operation_id, position)):
+                return None
+            else:
+                self.unwritten.add_tag(operation_id, tag)
+        if position and position >= unwritten.position:
+            return self._logged(operation_id, operation_id, position)
+        return self.unwritten.find(operation_id, applied, request_id)
+
+    def _position(self, id_: int) -> int:
+        """That of the last entry with this id; 0 if there is none."""
+        return joined[0] if (joined := self.in_flight.get(id_)) else self.applied.find(id_) or 0
+
+    def _logged(self, found_by: int, operation_id: int, position: int) -> Repeat | Answer:
+        if (joined := self.in_flight.get(found_by)) is None:
+            return Repeat(position, operation_id)
+        _, first = joined
+        return Answer(first if isinstance(first, Result) else reply_from(first, operation_id), position)
+
+    def _was_first_attempt(self, operation_id: int, position: int) -> bool:
+        if operation_id not in self.in_flight:
+            return self.applied.has_tagged(operation_id, position)
+        return any(at == position and is_tagged(id_, operation_id) for id_, (at, _) in self.in_flight.items())
 
     def before_first_retry(self, calls: Sequence[WriteCall]) -> Iterable[WriteCall]:
         """The calls up to the first that may have an earlier answer."""

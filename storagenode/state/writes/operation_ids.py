@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from typing import Final
 
 GENERATION_MS: Final = 90_000
-IDS_PER_GENERATION_MAX: Final = 2_000_000
-"""22,000 writes a second. At higher rates a generation ends early to bound memory, so ids expire sooner."""
+IDS_PER_GENERATION_MAX: Final = 4_000_000
+"""22,000 first attempts a second. At higher rates a generation ends early to bound memory, so ids expire sooner."""
 
 _BUCKET_BITS: Final = 14
 _BUCKET_MASK: Final = (1 << _BUCKET_BITS) - 1
@@ -21,6 +21,16 @@ _SLOT_BYTES: Final = _SLOT.size
 _ID: Final = struct.Struct("<Q")
 
 _pack = _SLOT.pack
+
+
+def tagged(operation_id: int, tag: int) -> int:
+    """The second id of a first attempt with this 32-bit tag; 0 without a tag. It keeps the lower half."""
+    return operation_id ^ (tag << 32) if tag else 0
+
+
+def is_tagged(other: int, operation_id: int) -> bool:
+    """Whether `other` is this id with some tag. It compares only 32 bits, so both must be of the same entry."""
+    return other != operation_id and not (other ^ operation_id) & 0xFFFFFFFF
 
 
 class _Generation:
@@ -42,13 +52,23 @@ class _Generation:
         if bucket is None:
             return None
         wanted = _ID.pack(operation_id)
-        at = bucket.find(wanted)
+        at = bucket.rfind(wanted)
         while at >= 0:
             if at % _SLOT_BYTES == 0:
                 distance: int = _SLOT.unpack_from(bucket, at)[1]
                 return self.first_position + distance
-            at = bucket.find(wanted, at + 1)
+            at = bucket.rfind(wanted, 0, at + _ID.size - 1)
         return None
+
+    def has_tagged(self, operation_id: int, position: int) -> bool:
+        bucket, wanted = self.buckets.get(operation_id & _BUCKET_MASK, b""), position - self.first_position
+        for at in reversed(range(0, len(bucket), _SLOT_BYTES)):
+            other, distance = _SLOT.unpack_from(bucket, at)
+            if distance < wanted:
+                break
+            if distance == wanted and is_tagged(other, operation_id):
+                return True
+        return False
 
 
 class OperationIds:
@@ -101,9 +121,13 @@ class OperationIds:
         return False
 
     def find(self, operation_id: int) -> int | None:
-        """The position of the entry that did this operation, if that is remembered."""
+        """The position of the last entry that did this operation, if that is remembered."""
         found = self._current.find(operation_id)
         return self._older.find(operation_id) if found is None else found
+
+    def has_tagged(self, operation_id: int, position: int) -> bool:
+        """Whether the entry at `position` did this operation for a first attempt."""
+        return self._current.has_tagged(operation_id, position) or self._older.has_tagged(operation_id, position)
 
     @property
     def first_position(self) -> int:

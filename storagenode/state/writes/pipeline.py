@@ -24,11 +24,12 @@ from trizone.storagenode.state.commands.writes import WritesCommand, encode_tran
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transactions.marks import mark_of
 from trizone.storagenode.state.transactions.tokens import TokenRow, Tokens
-from trizone.storagenode.state.writes.calls import WriteCall, calls_of
+from trizone.storagenode.state.writes.calls import WriteCall, calls_of, tags_of
 from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, failure
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import Changed, Refused, decide_write
 from trizone.storagenode.state.writes.metering import UNMETERED
+from trizone.storagenode.state.writes.operation_ids import tagged
 from trizone.storagenode.state.writes.results import Write, reply_of_all, reply_of_sizes, resting_on_all
 from trizone.storagenode.storage.errors import DAMAGE
 from trizone.storagenode.storage.store import StoreBroken
@@ -72,10 +73,11 @@ class WriteRun:
             return proposal
         (call,), is_group = calls_of(request, slice(first, first + 1)), bool(request.count)
         request_id = request.request_id.split(" ")[first] if is_group else request.request_id
-        if (earlier := known.earlier_answer(call, request_id)) is not None:
+        (tag,) = tags_of(request, first, 1)
+        if (earlier := known.earlier_answer(call, request_id, tag)) is not None:
             return earlier
         if (answer := self._add(call)) is not None:
-            known.unwritten.add(call.operation_id, answer, request_id)
+            known.unwritten.add(call.operation_id, answer, request_id, self._position, tag)
             return answer
         if is_group or has_own_ids:
             with suppress(CorruptItem, StoreBroken):
@@ -86,7 +88,7 @@ class WriteRun:
             return self._encode_marks()
         # Older followers read the entry of a lone call, and a router accepts its reply in place of a group's.
         is_lone = len(taken) == 1 and (is_group or request.WhichOneof("operation") in {"put", "update", "delete"})
-        return self._encode_lone_write() if is_lone else self._encode_rows()
+        return self._encode_lone_write(tag) if is_lone else self._encode_rows(tags_of(request, first, len(taken)))
 
     def _plain_writes(self, writes: storage_pb2.Writes) -> Propose | None:
         """The one shortcut, in half the time: a whole request whose writes all change an item and return nothing."""
@@ -117,7 +119,9 @@ class WriteRun:
             for key, changed, old_size in zip(keys, changes, old_sizes, strict=True)
         ]
         reply = storage_pb2.TransactReply(old_sizes=old_sizes, new_sizes=sizes)
-        self._known.proposed(ids, command := WritesCommand(stamp, rows, reply.SerializeToString(), ids), position)
+        command = WritesCommand(stamp, rows, reply.SerializeToString(), ids)
+        command.tagged_ids = _tagged_ids(ids, tags_of(self._request, 0, len(ids)))
+        self._known.proposed(ids + command.tagged_ids, command, position)
         return Propose(encode_writes(command), reply, len(ids))
 
     def _add(self, call: WriteCall) -> Answer | None:
@@ -188,24 +192,25 @@ class WriteRun:
                     return Answer(storage_pb2.TransactReply(earlier=storage_pb2.TransactReply.IN_PROGRESS), since)
         return None
 
-    def _encode_lone_write(self) -> Propose | Answer:
+    def _encode_lone_write(self, tag: int) -> Propose | Answer:
         operation_id, write = self._calls[0].operation_id, self._writes[0]
         reply = write.result()
         if isinstance(reply, storage_pb2.Failure) or not self._rows:
-            self._known.unwritten.add(operation_id, answer := Answer(reply, write.resting_on))
+            self._known.unwritten.add(operation_id, answer := Answer(reply, write.resting_on), "", self._position, tag)
             return answer
-        self._known.proposed([operation_id], reply, self._position)
-        return Propose(encode_write(operation_id, *self._rows[0], reply.SerializeToString()), reply)
+        tagged_id = tagged(operation_id, tag)
+        self._known.proposed([operation_id, tagged_id], reply, self._position)
+        return Propose(encode_write(operation_id, *self._rows[0], reply.SerializeToString(), tagged_id), reply)
 
-    def _encode_rows(self) -> Propose | Answer:
+    def _encode_rows(self, tags: list[int]) -> Propose | Answer:
         writes, transaction, count = self._writes, self._calls[0].transaction, len(self._calls)
         ids, have_own_ids = [call.operation_id for call in self._calls], bool(self._request.writes.operation_ids)
         needs_results = transaction is not None or any(write.detail is not None for write in writes)
         reply = reply_of_all(writes) if needs_results else reply_of_sizes(writes)
         if transaction is None and not self._rows:
             resting_on = resting_on_all(writes)
-            for id_, result in zip(ids, map(Write.result, writes) if have_own_ids else [reply], strict=True):
-                self._known.unwritten.add(id_, Answer(result, resting_on))
+            for id_, tag, result in zip(ids, tags, map(Write.result, writes) if have_own_ids else [reply], strict=True):
+                self._known.unwritten.add(id_, Answer(result, resting_on), "", self._position, tag)
             return Answer(reply, resting_on, calls=count)
         own_ids, shared_id = (ids, 0) if have_own_ids else ([], ids[0])
         command = WritesCommand(self._stamp, self._rows, reply.SerializeToString(), own_ids, shared_id)
@@ -213,7 +218,8 @@ class WriteRun:
             command.transaction, command.payload = transaction.transaction, transaction.payload
             command.sizes = tuple(reply.sizes[:])
             self._tokens.add(command.transaction, TokenRow(command.payload, self._stamp, command.sizes), self._position)
-        self._known.proposed(ids, command, self._position)
+        command.tagged_ids = _tagged_ids(ids, tags)
+        self._known.proposed(ids + command.tagged_ids, command, self._position)
         # The other messages are sent below the feature level, so followers may not know WRITES.
         return Propose((encode_writes if self._request.HasField("writes") else encode_transact)(command), reply, count)
 
@@ -230,6 +236,10 @@ class WriteRun:
         reply = reply_of_sizes(self._writes)
         reply.counts.extend(command.counts)
         return Propose(encode_group(command), reply, len(calls))
+
+
+def _tagged_ids(ids: list[int], tags: list[int]) -> list[int]:
+    return list(filter(None, map(tagged, ids, tags))) if any(tags) else []
 
 
 _LATER: Final = Answer(storage_pb2.TransactReply(), 0)

@@ -12,7 +12,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+import msgspec
+
 from trizone.storagenode.state.writes.decisions import Answer
+from trizone.storagenode.state.writes.operation_ids import tagged
 
 GENERATION_ANSWERS: Final = 4_096
 GENERATION_BYTES: Final = 1 << 20
@@ -21,17 +24,32 @@ ATTEMPTS_KEPT: Final = 10
 """Of one throttled operation; the most that an AWS SDK makes by default."""
 
 
+class Unwritten(msgspec.Struct, frozen=True):
+    """What the log lacks of an operation: an answer given before `position`, and the tag of its last first attempt."""
+
+    answer: Answer | None = None
+    position: int = 0
+    tag: int = 0
+
+
+_NOTHING: Final = Unwritten()
+
+
 class UnwrittenAnswers:
     """Operation id → the answer, the latest two generations of them."""
 
     def __init__(self) -> None:
-        self._current: dict[int, Answer] = {}
-        self._older: dict[int, Answer] = {}
+        self._current: dict[int, Unwritten] = {}
+        self._older: dict[int, Unwritten] = {}
         self._bytes = 0
+
+    def get(self, operation_id: int) -> Unwritten:
+        """The operation's record, which is empty if there is none."""
+        return self._current.get(operation_id) or self._older.get(operation_id, _NOTHING)
 
     def find(self, operation_id: int, applied: int, request_id: str = "") -> Answer | None:
         """The cached reply to this operation. It need not wait for entries up to `applied`."""
-        known = self._current.get(operation_id) or self._older.get(operation_id)
+        known = self.get(operation_id).answer
         if known is not None and known.throttled:
             return known if request_id and request_id in known.attempts else None
         if known is None or known.after > applied:
@@ -42,18 +60,27 @@ class UnwrittenAnswers:
         """Whether any of these operations had an answer."""
         return not (self._current.keys().isdisjoint(operation_ids) and self._older.keys().isdisjoint(operation_ids))
 
-    def add(self, operation_id: int, answer: Answer, request_id: str = "") -> None:
-        """Cache an operation's reply. Id 0 means no operation."""
+    def add(self, operation_id: int, answer: Answer, request_id: str = "", position: int = 0, tag: int = 0) -> None:
+        """Cache an operation's reply. Id 0 means no operation. `position` is that of the log's next entry."""
         if not operation_id:
             return
+        known = self.get(operation_id)
         if answer.throttled:
-            known = self._current.get(operation_id) or self._older.get(operation_id)
-            earlier = known.attempts[1 - ATTEMPTS_KEPT :] if known else ()
+            earlier = known.answer.attempts[1 - ATTEMPTS_KEPT :] if known.answer else ()
             answer = Answer(answer.reply, 0, throttled=True, attempts=(*earlier, request_id))
-        size = answer.reply.ByteSize()
+        if tag and known.tag not in (0, tag):  # its router may still send the previous first attempt again
+            self._put(tagged(operation_id, known.tag), known)
+        self._put(operation_id, Unwritten(answer, position, tag or known.tag))
+
+    def add_tag(self, operation_id: int, tag: int) -> None:
+        """Record that the operation's first attempt has arrived after its retry."""
+        self._put(operation_id, msgspec.structs.replace(self.get(operation_id), tag=tag))
+
+    def _put(self, operation_id: int, unwritten: Unwritten) -> None:
+        size = unwritten.answer.reply.ByteSize() if unwritten.answer else 0
         if len(self._current) >= GENERATION_ANSWERS or self._bytes + size > GENERATION_BYTES:
             self._older, self._current, self._bytes = self._current, {}, 0
-        self._current[operation_id] = answer
+        self._current[operation_id] = unwritten
         self._bytes += size
 
     def copy(self) -> UnwrittenAnswers:

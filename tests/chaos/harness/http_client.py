@@ -101,12 +101,13 @@ class HttpClient:
     async def send(self, operation: str, body: dict[str, Any]) -> Outcome:
         """What became of one operation, after all attempts."""
         content = json.dumps(body).encode()
-        request = self._head(operation, len(content)) + content
+        invocation = self._new_invocation()
         causes: list[str] = []
         last_sent = 0.0
         for attempt in range(ATTEMPTS_MAX):
             if attempt:
                 await asyncio.sleep(self._random.random() * BACKOFF_SCALE_S * 2 ** (attempt - 1))
+            request = self._head(operation, len(content), invocation, attempt + 1) + content
             last_sent = time.monotonic()
             try:
                 answer = await asyncio.wait_for(self._attempt(request), TIMEOUT_S)
@@ -122,7 +123,7 @@ class HttpClient:
     async def send_once(self, operation: str, body: dict[str, Any]) -> tuple[str, dict[str, Any]] | None:
         """The error's type ("" for success) and the body of a single attempt; None if there was no answer."""
         content = json.dumps(body).encode()
-        head = self._head(operation, len(content), "amz-sdk-request: attempt=1")
+        head = self._head(operation, len(content), self._new_invocation(), 1)
         try:
             answer = await asyncio.wait_for(self._attempt(head + content), TIMEOUT_S)
         except (OSError, EOFError, TimeoutError):
@@ -130,8 +131,10 @@ class HttpClient:
             return None
         return _decoded(answer)
 
-    def _head(self, operation: str, length: int, *more: str) -> bytes:
-        invocation = UUID(int=self._random.getrandbits(128), version=4)
+    def _new_invocation(self) -> UUID:
+        return UUID(int=self._random.getrandbits(128), version=4)
+
+    def _head(self, operation: str, length: int, invocation: UUID, attempt: int) -> bytes:
         lines = (
             "POST / HTTP/1.1",
             f"Host: {self._host}:{self._port}",
@@ -140,7 +143,7 @@ class HttpClient:
             f"Content-Length: {length}",
             f"Authorization: {_AUTHORIZATION.format(key=self.name)}",
             f"amz-sdk-invocation-id: {invocation}",
-            *more,
+            f"amz-sdk-request: attempt={attempt}",
         )
         return ("\r\n".join(lines) + "\r\n\r\n").encode()
 

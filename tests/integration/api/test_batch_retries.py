@@ -6,6 +6,7 @@ import pytest
 
 from tests.integration.threaded_services import ThreadedServices
 from trizone.cluster.requests.executor import Executor
+from trizone.router import gateway
 from trizone.router.apis.dynamodb import batch_write_item
 from trizone.router.context import RequestContext
 
@@ -18,6 +19,7 @@ class RetriedBatch:
     def __init__(self, client):
         self._client, self._table = client, f"t{uuid.uuid4().hex}"
         self._keys = [{"pk": {"S": "p"}, "sk": {"S": str(number)}} for number in range(MEMBERS)]
+        self._is_retry = False
         client.create_table(
             TableName=self._table,
             BillingMode="PAY_PER_REQUEST",
@@ -31,11 +33,13 @@ class RetriedBatch:
         requests.append({"DeleteRequest": {"Key": self._keys[-1]}})
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(RequestContext, "_source", lambda _: self._table.encode())
+            patch.setattr(gateway, "may_be_retry", lambda _: self._is_retry)
             patch.setattr(Executor, "_enabled", lambda *_: multi_writes)
             if cut:
                 patch.setattr(batch_write_item, "_grouped", lambda places, _: [places[:cut], places[cut:]])
             items = {self._table: requests[:members]}
             answer = self._client.batch_write_item(RequestItems=items, ReturnConsumedCapacity="TOTAL")
+        self._is_retry = True
         assert answer["UnprocessedItems"] == {}
         assert answer["ConsumedCapacity"][0]["CapacityUnits"] == members
 

@@ -55,7 +55,7 @@ class SimulatedClient:
         for number in range(TRIES):
             last_sent = asyncio.get_running_loop().time()
             try:
-                answer = await self._try(received, patience)
+                answer = await self._try(numbered(received, number + 1), patience)
             except ConnectionRefusedError as error:
                 note(f"{invocation} {error}")
             except _NoAnswer as error:
@@ -75,7 +75,7 @@ class SimulatedClient:
         """The reply to a single try, which may be any error; None when the connection broke."""
         invocation, received = self._request(operation, body)
         try:
-            answer = await self._try(received, ONCE_SECONDS)
+            answer = await self._try(numbered(received, 1), ONCE_SECONDS)
         except ConnectionRefusedError:
             return Reply("ServiceUnavailable")
         except _NoAnswer:
@@ -120,6 +120,12 @@ class SimulatedClient:
 
     async def _travel(self) -> None:
         await asyncio.sleep(self._random.uniform(0.0002, 0.001))
+
+
+def numbered(received: HttpRequest, attempt: int) -> HttpRequest:
+    """The request as an SDK's attempt with this number."""
+    headers = {**received.headers, b"amz-sdk-request": b"attempt=%d" % attempt}
+    return HttpRequest(received.method, received.target, headers, received.body)
 
 
 def _reply(answer: HttpResponse, *, doubtful: bool, last_sent: float) -> Reply:

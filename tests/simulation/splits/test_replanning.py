@@ -4,34 +4,28 @@ from __future__ import annotations
 
 import asyncio
 
-import orjson
 import pytest
 
 from tests.simulation.checkers.bank import marks_left
-from tests.simulation.checkers.replicas import converged, topology_of
-from tests.simulation.faults.splits import order_split
-from tests.simulation.harness.client import SimulatedClient
-from tests.simulation.harness.cluster import SimulatedCluster
-from tests.simulation.harness.shape import Shape
-from tests.simulation.scenarios.scenario import make_table, started
-from tests.simulation.workloads.items import TABLE, row_of, table_definition
+from tests.simulation.splits.shelf import (
+    ADDS,
+    KEYS,
+    ON,
+    STATEMENTS,
+    STRONG,
+    TRANSACTION,
+    batch,
+    numbers,
+    send,
+    split,
+    start,
+)
+from tests.simulation.workloads.items import TABLE, row_of
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.router.http.messages import HttpRequest
 from trizone.router.transactions.coordinator import Coordinator
 
-KEYS = [{"k": {"S": "shelf"}, "s": {"S": place}} for place in "abc"]
-ON = [{"TableName": TABLE, "Key": key} for key in KEYS]
-ADDS = [{**on, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}} for on in ON]
-TRANSACTION = {"TransactItems": [{"Update": add} for add in ADDS]}
 IF_ONE = {**ADDS[2], "ConditionExpression": "n = :one"}
-STATEMENTS = [{"Statement": f"UPDATE items SET n = n + 1 WHERE k = 'shelf' AND s = '{place}'"} for place in "abc"]
-STRONG = {"TableName": TABLE, "ConsistentRead": True}
 SHELF = {**STRONG, "KeyConditionExpression": "k = :k", "ExpressionAttributeValues": {":k": {"S": "shelf"}}}
-
-
-def batch(n):
-    return {"RequestItems": {TABLE: [{"PutRequest": {"Item": {**key, "n": {"N": str(n)}}}} for key in KEYS]}}
-
 
 REFUSED = [("UpdateItem", IF_ONE), ("TransactWriteItems", {"TransactItems": [{"Update": ADDS[0]}, {"Update": IF_ONE}]})]
 ACCEPTED = [
@@ -54,35 +48,9 @@ READS = [
 ]
 
 
-async def send(router, operation, body):
-    """Equal requests are retries of each other."""
-    headers = {b"x-amz-target": b"DynamoDB_20120810." + operation.encode(), b"amz-sdk-invocation-id": b"1"}
-    text = orjson.dumps({**body, "ReturnConsumedCapacity": "TOTAL"})
-    response = await router.request(HttpRequest(b"POST", b"/", headers, text))
-    return response.status, orjson.loads(response.body)
-
-
-async def start(routers):
-    cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(partitions=1))
-    await started(cluster)
-    await make_table(SimulatedClient(cluster, "client"), table_definition())
-    assert await cluster.until(lambda: converged(cluster), 10)
-    return cluster
-
-
-async def split(cluster, name):
-    table, cut = topology_of(cluster).table_named(TABLE).id, row_of(name)
-    await order_split(cluster, name.replace("/", "-"), table, 0, cut)
-    assert await cluster.until(lambda: topology_of(cluster).partition_for(table, cut).low == cut, 10)
-
-
 def freeze_catalogs(cluster):
     for member in cluster.routers:
         member.router.catalog._take = lambda _: True
-
-
-async def numbers(router):
-    return [int(item["n"]["N"]) for item in (await send(router, "Scan", STRONG))[1]["Items"]]
 
 
 @pytest.mark.parametrize("frozen", [True, False], ids=["old catalog", "new catalog"])

@@ -69,7 +69,7 @@ class Call(msgspec.Struct):
 
     `any_replica`: an eventually consistent read, which any replica may answer. `operation_id` is 0 for reads.
     `request_id` is the HTTP request's, for logs. `brief`: the reply to a write may lack index units and item collection
-    sizes.
+    sizes. `tag` is not 0 for an SDK's first attempt, and tells it from others with the same operation id.
     """
 
     table: Table
@@ -81,6 +81,7 @@ class Call(msgspec.Struct):
     leader_until: float = 0.0
     partition: int = 0
     brief: bool = False
+    tag: int = 0
 
     @classmethod
     def to(

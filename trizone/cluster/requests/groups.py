@@ -59,6 +59,8 @@ class CallGroup(ABC, Generic[_Operation]):
         sent.epoch = self.epoch
         sent.schema_version = self.table.schema_version
         sent.request_id = " ".join([each.call.request_id for each in self.requests])
+        if any(tags := [each.call.tag for each in self.requests]):
+            sent.tags.extend(tags)
 
 
 class _WriteGroup(CallGroup[_Write]):

@@ -49,6 +49,8 @@ def message_of(
         sent.deadline_ms = max(1, int((request.deadline - now) * 1000))
         sent.operation_id = call.operation_id
         sent.request_id = call.request_id
+        if call.tag:
+            sent.tags.append(call.tag)
         if call.brief:
             sent.brief = True
         operation: NodeOperation | storage_pb2.Transact | storage_pb2.Batch = call.operation

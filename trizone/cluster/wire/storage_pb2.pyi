@@ -47,7 +47,7 @@ class WriteGroup(_message.Message):
     def __init__(self, first_id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., operation_ids: _Optional[_Iterable[int]] = ..., request_ids: _Optional[_Iterable[str]] = ..., keys: _Optional[_Iterable[bytes]] = ..., items: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., updates: _Optional[_Iterable[_Union[Update, _Mapping]]] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range", "evaluate")
+    __slots__ = ("id", "partition", "table", "epoch", "schema_version", "deadline_ms", "operation_id", "request_id", "count", "brief", "tags", "get", "put", "update", "delete", "query", "statistics", "index_write", "read_stream", "transact", "prepare", "finish", "transact_get", "batch", "writes", "prepares", "commits", "regional_write", "read_changes", "read_region", "drop_tombstones", "digest", "read_range", "evaluate")
     ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -58,6 +58,7 @@ class Request(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
     GET_FIELD_NUMBER: _ClassVar[int]
     PUT_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
@@ -91,6 +92,7 @@ class Request(_message.Message):
     request_id: str
     count: int
     brief: bool
+    tags: _containers.RepeatedScalarFieldContainer[int]
     get: Get
     put: Put
     update: Update
@@ -114,7 +116,7 @@ class Request(_message.Message):
     digest: Digest
     read_range: ReadRange
     evaluate: Evaluate
-    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ..., evaluate: _Optional[_Union[Evaluate, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., partition: _Optional[int] = ..., table: _Optional[int] = ..., epoch: _Optional[int] = ..., schema_version: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., operation_id: _Optional[int] = ..., request_id: _Optional[str] = ..., count: _Optional[int] = ..., brief: bool = ..., tags: _Optional[_Iterable[int]] = ..., get: _Optional[_Union[Get, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., update: _Optional[_Union[Update, _Mapping]] = ..., delete: _Optional[_Union[Delete, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., statistics: _Optional[_Union[Statistics, _Mapping]] = ..., index_write: _Optional[_Union[IndexWrite, _Mapping]] = ..., read_stream: _Optional[_Union[ReadStream, _Mapping]] = ..., transact: _Optional[_Union[Transact, _Mapping]] = ..., prepare: _Optional[_Union[Prepare, _Mapping]] = ..., finish: _Optional[_Union[Finish, _Mapping]] = ..., transact_get: _Optional[_Union[TransactGet, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., writes: _Optional[_Union[Writes, _Mapping]] = ..., prepares: _Optional[_Union[Prepares, _Mapping]] = ..., commits: _Optional[_Union[Commits, _Mapping]] = ..., regional_write: _Optional[_Union[RegionalWrite, _Mapping]] = ..., read_changes: _Optional[_Union[ReadChanges, _Mapping]] = ..., read_region: _Optional[_Union[ReadRegion, _Mapping]] = ..., drop_tombstones: _Optional[_Union[DropTombstones, _Mapping]] = ..., digest: _Optional[_Union[Digest, _Mapping]] = ..., read_range: _Optional[_Union[ReadRange, _Mapping]] = ..., evaluate: _Optional[_Union[Evaluate, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("tree", "values", "return_old")
