@@ -29,7 +29,8 @@ def health_answer(received: HttpRequest, usual: HttpResponse, *, keeps_root: boo
         return HttpResponse(200, b"healthy" if has_body else b"", usual.request_id, TEXT)
     if received.target.startswith(b"/trizone/"):
         return usual
-    return HttpResponse(400, _UNSIGNED if has_body else b"", usual.request_id)
+    # Jest's preset never reads this answer, and an open connection would keep its process from ending.
+    return HttpResponse(400, _UNSIGNED if has_body else b"", usual.request_id, closes=True)
 
 
 def watching_keys(handle: Handle) -> Handle:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import atexit
 import os
-import sys
 from typing import TYPE_CHECKING, Any
 
 from trizone.local.aws_environment import region_in
-from trizone.suites.run import SuiteRun, summary
+from trizone.suites.run import SuiteRun, finish
 
 if TYPE_CHECKING:
     from trizone.faults import Faults
@@ -65,11 +64,6 @@ def server() -> SuiteServer:
 def install() -> SuiteServer:
     """Send all DynamoDB calls of this process to Trizone until it exits. For test runners other than those two."""
     if SuiteRun.current is None:
-        atexit.register(_finish, SuiteRun())
+        atexit.register(finish, run := SuiteRun())
+        run.set_endpoint_variables()
     return server()
-
-
-def _finish(run: SuiteRun) -> None:
-    run.end_faults("this run")
-    print(*summary(run.requests(), run.unhit), sep="\n", file=sys.stderr)
-    run.close()

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import atexit
 import os
 import unittest
 from contextlib import ExitStack
 from typing import Any
 
-from trizone.suite import install
-from trizone.suites.run import SuiteRun
+from trizone.suites.run import SuiteRun, finish
 
 __all__ = ["main"]
 
@@ -20,9 +20,7 @@ def main() -> None:
     parser.add_argument("--trizone-reset", action="store_true")
     parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath)
     options, others = parser.parse_known_args()
-    install()
-    run = SuiteRun.current
-    assert run is not None
+    atexit.register(finish, run := SuiteRun())
     run.tables.use_seed(options.trizone_seed or "")
     runner = _runner(run, resets=bool(options.trizone_reset or options.trizone_seed))
     unittest.main(module=None, argv=[parser.prog, *others], testRunner=runner)
@@ -32,6 +30,9 @@ def _runner(run: SuiteRun, *, resets: bool) -> type[unittest.TextTestRunner]:
     current_test = ExitStack()
 
     class Result(unittest.TextTestResult):
+        def startTestRun(self) -> None:  # noqa: N802
+            run.set_endpoint_variables()
+
         def startTest(self, test: unittest.TestCase) -> None:  # noqa: N802
             run.take_latest()
             if resets:

@@ -335,7 +335,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             exchange = pending.popleft()
             if transport is None:
                 continue
-            last = not exchange.keep_alive or (self._state != "open" and not pending)
+            last = answer.closes or not exchange.keep_alive or (self._state != "open" and not pending)
             lines = b"connection: close\r\n" if last else b"connection: keep-alive\r\n" if exchange.old else b""
             head, body = encode(answer, exchange.headers, self.server.preamble, lines + exchange.sharing)
             if len(body) < COPIED_BYTES_MAX:

@@ -57,13 +57,14 @@ def may_be_retry(headers: Mapping[bytes, bytes]) -> bool:
 
 
 class HttpResponse(msgspec.Struct):
-    """An HTTP response. `lines` are further header lines, each with its CRLF."""
+    """An HTTP response. `lines` are further header lines, each with its CRLF. `closes` ends the connection."""
 
     status: int
     body: bytes
     request_id: str
     content_type: bytes = JSON
     lines: bytes = b""
+    closes: bool = False
 
 
 NO_REPLY = HttpResponse(0, b"", "")

@@ -44,8 +44,9 @@ from trizone.launcher.greeting import Started, announce_ready, greeting, say
 from trizone.launcher.log_tail import LogTail, follow
 from trizone.launcher.node_faults import serve_node_faults
 from trizone.launcher.options import UpOptions, check_options
+from trizone.launcher.parent import import_path
 from trizone.launcher.readiness import wait_until_ready, wait_until_served
-from trizone.launcher.supervisor import Child, Command, import_path, on_signals
+from trizone.launcher.supervisor import Child, Command, on_signals
 from trizone.launcher.tls import make_certificates, secured
 from trizone.local import ports
 from trizone.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile

@@ -87,12 +87,6 @@ def on_signals(stop: Callable[[], None]) -> None:
         loop.add_signal_handler(number, stop)
 
 
-def import_path() -> str:
-    """PYTHONPATH for children: our packages first. With `-P` never the user's folder, which may hold a `router` too."""
-    home = str(Path(__file__).resolve().parents[2])
-    return os.pathsep.join([home, *filter(None, [os.environ.get("PYTHONPATH")])])
-
-
 def _inherited() -> dict[str, str]:
     """The environment without setting variables: a child takes all its settings from its file."""
     return {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import logging
 import socket
-from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final, TypeVar
@@ -32,8 +31,6 @@ from trizone.single_process.tenant import error_response
 from trizone.single_process.tenants import Tenants
 
 NOBODY: Final = Owner("", "")
-LATEST_MAX: Final = 10
-SHOWN_BYTES: Final = 240
 _ROUTES: Final = (RESET_PATH.encode(), CLOCK_PATH.encode())
 _GUARDED: Final = (*_ROUTES, FAULTS_PATH.encode())
 _Body = TypeVar("_Body")
@@ -42,12 +39,12 @@ _log = logging.getLogger(__name__)
 
 
 class Front:
-    """`requests` counts those for DynamoDB and Streams, and `latest` has a line for each of the last ones."""
+    """`requests` counts those for DynamoDB and Streams, and `on_answer` sees their answers."""
 
     def __init__(self, options: ServerOptions) -> None:
         self.tenants = Tenants(options)
         self.requests = 0
-        self.latest: deque[bytes] = deque(maxlen=LATEST_MAX)
+        self.on_answer: Callable[[Owner, HttpRequest, HttpResponse], None] = lambda *_: None
         self._options = options
         self._tasks = Tasks()
 
@@ -83,7 +80,7 @@ class Front:
             owner, request.target = owner_of(request.target, signature, signed_key_counts=options.isolates == "keys")
         if request.headers.get(b"x-amz-target", b"").startswith(b"DynamoDB"):
             self.requests += 1
-            respond = partial(self._record, owner, request, respond)
+            respond = partial(self._report, owner, request, respond)
         try:
             if request.target.startswith(b"/key/"):
                 raise validation("An endpoint with /key/KEY needs the option --isolate.")
@@ -125,10 +122,8 @@ class Front:
             await self.tenants.of(NOBODY).services()
         return {}
 
-    def _record(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:
-        operation = request.headers[b"x-amz-target"].partition(b".")[2]
-        outcome = b"ok" if answer.status == 200 else answer.body[:SHOWN_BYTES] or b"no reply"
-        self.latest.append(b"%b %b %b -> %b" % (owner.region.encode(), operation, request.body[:SHOWN_BYTES], outcome))
+    def _report(self, owner: Owner, request: HttpRequest, respond: Respond, answer: HttpResponse) -> None:
+        self.on_answer(owner, request, answer)
         respond(answer)
 
     def _abandon(self, request: HttpRequest) -> None:
@@ -140,4 +135,4 @@ def _body(request: HttpRequest, kind: type[_Body]) -> _Body:
     try:
         return msgspec.json.decode(request.body or b"{}", type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise validation(f"The request's body is not valid: {str(error)[:SHOWN_BYTES]}.") from None
+        raise validation(f"The request's body is not valid: {str(error)[:200]}.") from None

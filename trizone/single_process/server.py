@@ -23,7 +23,8 @@ from trizone.errors import CommandError
 from trizone.launcher.console import ConsoleListener
 from trizone.launcher.greeting import Started, announce_ready, greeting, say
 from trizone.launcher.options import UpOptions, check_inputs
-from trizone.launcher.supervisor import Child, import_path, on_signals
+from trizone.launcher.parent import import_path
+from trizone.launcher.supervisor import Child, on_signals
 from trizone.local import ports
 from trizone.local.data_directory import ClusterFile, DataDirectory, RunFile
 from trizone.local.discovery import announced

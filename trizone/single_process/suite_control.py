@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import socket
+from collections import deque
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
@@ -16,14 +18,20 @@ from trizone.client.router_client import RouterClient
 from trizone.cluster.faults.model import REQUEST_KINDS
 from trizone.dynamo.errors import ApiError
 from trizone.local.aws_environment import region_in
+from trizone.router.http.messages import HttpRequest, HttpResponse
+from trizone.single_process.addressing import Owner
 from trizone.single_process.front import Front
 from trizone.single_process.options import ServerOptions
 from trizone.single_process.server import prepare_process
-from trizone.suites.child import moto_account
+from trizone.single_process.tenant import Tenant
+from trizone.suites.child import MOCKED_HEADER, ResetScope, moto_account
 
 NEVER_SECONDS: Final = 10**9
 """Suites freeze time in the past, so their items would expire at once."""
-LINE_BYTES_MAX: Final = 16 << 20
+LATEST_MAX: Final = 10
+SHOWN_BYTES: Final = 240
+_CREATING: Final = (b"CreateTable", b"RestoreTable", b"ImportTable")
+_TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 
 
 async def serve_suite(
@@ -36,11 +44,11 @@ async def serve_suite(
     prepare_process(options)
     front = Front(options)
     commands = _SuiteCommands(front, load_seed)
-    reader, writer = await asyncio.open_unix_connection(sock=control, limit=LINE_BYTES_MAX)
+    reader, writer = await asyncio.open_unix_connection(sock=control)
     async with front.serving(port):
         with closing(writer), suppress(ConnectionError):
             while line := await reader.readline():
-                number, name, arguments = orjson.loads(line)
+                number, options.default_key, name, arguments = orjson.loads(line)
                 try:
                     reply = number, await getattr(commands, name)(**arguments), ""
                 except ApiError as error:
@@ -54,23 +62,49 @@ class _SuiteCommands:
         self._front = front
         self._tenants = front.tenants
         self._load_seed = load_seed
+        self._latest: deque[bytes] = deque(maxlen=LATEST_MAX)
+        self._of_mock: set[str] = set()  # these two hold TableIds
+        self._before_test: set[str] = set()
+        front.on_answer = self._note
 
-    async def reset(self, seed: str, keep: list[tuple[str, str]], in_place: bool) -> None:
-        """Delete all tables but those to `keep`, by region and name. Faults survive a reset `in_place`."""
+    def _note(self, owner: Owner, request: HttpRequest, answer: HttpResponse) -> None:
+        operation = request.headers[b"x-amz-target"].partition(b".")[2]
+        outcome = b"ok" if answer.status == 200 else answer.body[:SHOWN_BYTES] or b"no reply"
+        self._latest.append(b"%b %b %b -> %b" % (owner.region.encode(), operation, request.body[:SHOWN_BYTES], outcome))
+        if operation.startswith(_CREATING) and MOCKED_HEADER.encode() in request.headers:
+            self._of_mock.update(each.decode() for each in _TABLE_ID.findall(answer.body))
+
+    async def begin_test(self) -> None:
+        """Note the tables that a reset of the scope "test" keeps."""
+        self._before_test = {id_ for _, tables in await self._tables() for id_ in tables.values()}
+
+    async def reset(self, scope: ResetScope, seed: str, in_place: bool) -> None:
+        """Delete the tables of this scope, and renew the seed's. Faults survive a reset `in_place`."""
         prepare, spared = partial(self._load_seed, seed) if seed else None, []
-        for tenant in self._tenants:
-            names = {name for region, name in keep if region == tenant.owner.region}
-            if in_place or names & await tenant.table_names():
-                await tenant.keep_only(names, prepare)
+        for tenant, tables in await self._tables():
+            ids = set(tables.values())
+            ending = {"all": ids, "mock": self._of_mock, "test": ids - self._before_test, "seed": set()}[scope]
+            names = [name for name, id_ in tables.items() if id_ in ending or id_ in tenant.seeded]
+            if in_place or len(names) < len(tables):
+                await tenant.delete_tables(names, prepare)
                 spared.append(tenant)
+        if scope == "mock" or not spared:
+            self._of_mock.clear()
         await self._tenants.reset("", prepare, spared)
+
+    async def _tables(self) -> list[tuple[Tenant, dict[str, str]]]:
+        found = []
+        for tenant in self._tenants:
+            with suppress(ApiError):  # its seed has failed
+                found.append((tenant, await tenant.tables()))
+        return found
 
     async def advance_clock(self, seconds: float) -> float:
         return await self._tenants.advance_clock("", seconds)
 
     async def regions(self, table: str) -> list[str]:
         """The regions in use, or those with this table."""
-        return [each.owner.region for each in self._tenants if not table or table in await each.table_names()]
+        return [each.owner.region for each, tables in await self._tables() if not table or table in tables]
 
     async def end_faults(self) -> list[str]:
         """End all faults, and describe those that were never hit."""
@@ -86,6 +120,6 @@ class _SuiteCommands:
 
     async def take_latest(self) -> list[str]:
         """The last requests since the previous call."""
-        lines = [line.decode(errors="replace") for line in self._front.latest]
-        self._front.latest.clear()
+        lines = [line.decode(errors="replace") for line in self._latest]
+        self._latest.clear()
         return lines

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import re
 from collections.abc import Collection
-from contextlib import AsyncExitStack, closing, suppress
+from contextlib import AsyncExitStack, closing
 from functools import partial
 
 from msgspec.structs import replace
@@ -18,7 +18,6 @@ from trizone.cluster.runtime.tasks import start
 from trizone.cluster.settings import LOG_SEGMENT_BYTES_MIN
 from trizone.dynamo.errors import ApiError, unavailable, validation
 from trizone.dynamo.table import encode_table
-from trizone.errors import ClientError, CommandError
 from trizone.launcher.services import Services
 from trizone.local.temporary import temporary_folder
 from trizone.router.access.permissions import Arns
@@ -48,17 +47,22 @@ class Tenant:
         replies: UnsentReplies,
     ) -> None:
         self.owner = owner
+        self.seeded: set[str] = set()
+        """The ids of the tables that the seed has created."""
         self._options = options
+        self._due: Prepare | None = None
         self._services: Services | None = None
         self._failure: ApiError | None = None
         self._loader: RouterClient | None = None
         self._unanswered: dict[int, tuple[HttpRequest, Respond]] = {}
+        self._held: list[HttpRequest] = []
         self._stack = AsyncExitStack()
         self._starting = start(partial(self._start, clock, prepare, replies))
 
     async def services(self) -> Services:
         """Wait for the start. Raises ApiError if it has failed, or the cluster has ended."""
-        await asyncio.wait([self._starting])
+        while not self._starting.done():
+            await asyncio.wait([self._starting])
         if self._failure is not None:
             raise self._failure.detached()
         assert self._services is not None
@@ -67,6 +71,9 @@ class Tenant:
     def handle(self, request: HttpRequest, respond: Respond) -> None:
         """Answer a request, at once or later."""
         self._unanswered[id(request)] = request, respond
+        if self._due is not None and self._services is not None and request.method in (b"POST", b"PUT"):
+            self._starting = start(partial(self._open, self._services, self._due))
+            self._services = self._due = None
         self._pass_on(request)
 
     def abandon(self, request: HttpRequest) -> None:
@@ -74,32 +81,26 @@ class Tenant:
         if self._services is not None and id(request) in self._unanswered:
             self._services.router.abandon(request)
 
-    async def table_names(self) -> set[str]:
-        """The names of the users' tables. A cluster that has failed has none."""
-        with suppress(ApiError):
-            return set((await self.services()).router.catalog.topology.table_names())
-        return set()
+    async def tables(self) -> dict[str, str]:
+        """The TableId of each user's table, by name. Raises ApiError."""
+        return _table_ids(await self.services())
 
-    async def keep_only(self, names: Collection[str], prepare: Prepare | None) -> None:
-        """Delete all other tables, even protected ones, and load the seed again. Raises ApiError."""
-        services = await self.services()
-        catalog, faults = services.router.catalog, services.router.faults
-        for name in (await self.table_names()).difference(names):
+    async def delete_tables(self, names: Collection[str], prepare: Prepare | None) -> None:
+        """Delete them even if they are protected. The next request waits for `prepare`. Raises ApiError."""
+        catalog = (await self.services()).router.catalog
+        for name in names:
             if (table := catalog.table(name)).deletion_protection:
                 unprotected = encode_table(replace(table, deletion_protection=False))
                 version = catalog.topology.tables[table.id].version
                 await catalog.changes.update_table(name, unprotected, table.schema_version, version)
             await catalog.changes.delete_table(name)
-        had_faults, faults.active = faults.active, False  # they are meant for the test's requests, not the seed's
-        try:
-            await self._prepare(services, prepare)
-        finally:
-            faults.active |= had_faults
+        self._due = prepare
 
     async def close(self) -> None:
         """Stop the cluster and remove its data."""
         self._failure = unavailable("The test server was reset or stopped during this request")
-        self._pass_all_on()
+        for request, _ in list(self._unanswered.values()):
+            self._pass_on(request)
         if self._loader is not None:
             self._loader.close()
         await asyncio.wait([self._starting])
@@ -118,28 +119,31 @@ class Tenant:
                 log_segment_bytes=LOG_SEGMENT_BYTES_MIN,
                 **options.node_values,
             )
-            await self._prepare(await self._stack.enter_async_context(services), prepare)
-            self._services = services
-        except ApiError as error:
-            self._failure = error
+            await self._open(await self._stack.enter_async_context(services), prepare)
         except Exception as error:
             _log.exception("a cluster did not start")
             self._failure = validation(f"The test server could not start a cluster: {error}")
-        self._pass_all_on()
+            self._release()
 
-    async def _prepare(self, services: Services, prepare: Prepare | None) -> None:
+    async def _open(self, services: Services, prepare: Prepare | None) -> None:
+        """Load the seed, and then serve. Faults are meant for the test's requests, so the seed's go around them."""
         if prepare is not None and self._failure is None:
-            self._loader = RouterClient(
-                parse_endpoint(f"http://{services.router.address}"), {"AWS_REGION": self.owner.region}
-            )
+            router, before = services.router, _table_ids(services).values()
+            self._loader = RouterClient(parse_endpoint(f"http://{router.address}"), {"AWS_REGION": self.owner.region})
+            had_faults, router.faults.active = router.faults.active, False
             try:
                 with closing(self._loader):
                     await asyncio.to_thread(prepare, self._loader)
-            except (CommandError, ClientError) as error:
-                raise validation(str(error)) from None
+            except Exception as error:  # the held requests need an answer in any case
+                self._failure = validation(str(error))
+            router.faults.active |= had_faults
+            self.seeded = set(_table_ids(services).values()).difference(before)
+        self._services = services
+        self._release()
 
-    def _pass_all_on(self) -> None:
-        for request, _ in list(self._unanswered.values()):
+    def _release(self) -> None:
+        held, self._held = self._held, []
+        for request in held:
             self._pass_on(request)
 
     def _pass_on(self, request: HttpRequest) -> None:
@@ -148,7 +152,14 @@ class Tenant:
             self._answer(request, error_response(self._failure))
         elif self._services is not None:
             self._services.router.queue.add(request, partial(self._answer, request))
+        else:
+            self._held.append(request)
 
     def _answer(self, request: HttpRequest, answer: HttpResponse) -> None:
         if waiting := self._unanswered.pop(id(request), None):
             waiting[1](answer)
+
+
+def _table_ids(services: Services) -> dict[str, str]:
+    catalog = services.router.catalog
+    return {name: catalog.table(name).table_id for name in catalog.topology.table_names()}

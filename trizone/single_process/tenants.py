@@ -27,6 +27,7 @@ class _KeyState:
     prepare: Prepare | None
     clock: AdvancingClock
     regions: dict[str, Tenant] = field(default_factory=dict)
+    turn: asyncio.Lock = field(default_factory=asyncio.Lock, compare=False)
 
 
 class Tenants:
@@ -37,7 +38,6 @@ class Tenants:
         self.replies = UnsentReplies()
         self._keys: dict[str, _KeyState] = {}
         self._later_keys = _KeyState(options.prepare, AdvancingClock())
-        self._turn = asyncio.Lock()
 
     def __iter__(self) -> Iterator[Tenant]:
         return iter([tenant for state in self._keys.values() for tenant in state.regions.values()])
@@ -59,28 +59,28 @@ class Tenants:
 
     async def reset(self, key: str, prepare: Prepare | None, spared: Collection[Tenant] = ()) -> None:
         """End the clusters, except the `spared`. Later ones get their tables from `prepare`, and the real time."""
-        async with self._turn:
-            ending = [each for each in self if key in ("", each.owner.key) and each not in spared]
-            for tenant in ending:
-                del self._keys[tenant.owner.key].regions[tenant.owner.region]
-            for state in self._states(key):
+        ending: list[Tenant] = []
+        for state in self._states(key):
+            async with state.turn:
+                ending += [each for each in state.regions.values() if each not in spared]
+                state.regions = {region: each for region, each in state.regions.items() if each in spared}
                 state.prepare, state.clock = prepare, state.clock if state.regions else AdvancingClock()
-            self._keys = {name: state for name, state in self._keys.items() if state != self._later_keys}
-            if ending:
-                while ending:
-                    await ending.pop().close()
-                gc.collect()  # a cluster is full of cycles, which the collector would leave for many resets
+        self._keys = {name: state for name, state in self._keys.items() if state != self._later_keys}
+        if ending:
+            while ending:
+                await ending.pop().close()
+            gc.collect()  # a cluster is full of cycles, which the collector would leave for many resets
 
     async def advance_clock(self, key: str, seconds: float) -> float:
         """Move the clock forward, and return its new time."""
-        async with self._turn:
-            for state in self._states(key):
+        for state in self._states(key):
+            async with state.turn:
                 regions = [await tenant.services() for tenant in list(state.regions.values())]
                 try:
                     await advance_clock(state.clock, regions, seconds)
                 except (ValueError, TimeoutError) as error:
                     raise validation(str(error)) from None
-            return state.clock.wall()
+        return state.clock.wall()
 
     def _states(self, key: str) -> list[_KeyState]:
         return [self._state(key)] if key else [*self._keys.values(), self._later_keys]

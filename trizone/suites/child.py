@@ -14,14 +14,16 @@ import threading
 from contextlib import suppress
 from itertools import count
 from json import dumps, loads
-from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal, TypeAlias
 
-from trizone.launcher.parent import PARENT_VARIABLE
+from trizone.launcher.parent import PARENT_VARIABLE, import_path
+from trizone.suites.connections import ServerConnections
 
 BACKLOG: Final = 4_096
 STOP_S: Final = 10.0
-_HOME: Final = str(Path(__file__).resolve().parents[2])
+MOCKED_HEADER: Final = "x-trizone-mocked"
+"""Marks a request whose new table ends with the suite's mock."""
+ResetScope: TypeAlias = Literal["all", "mock", "test", "seed"]
 
 
 def moto_account() -> str:
@@ -33,23 +35,26 @@ class ServerProcess:
     """Starts the child without waiting for it."""
 
     def __init__(self) -> None:
+        self._start()
+
+    def _start(self) -> None:
         self._control, theirs = socket.socketpair()
         self._control.settimeout(None)
         with theirs, socket.create_server(("127.0.0.1", 0), backlog=BACKLOG) as listening:
             listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.port: int = listening.getsockname()[1]
+            port = listening.getsockname()[1]
             descriptors = listening.fileno(), theirs.fileno()
             inherited = {name: value for name, value in os.environ.items() if not name.startswith(("COV", "PYTHONW"))}
-            path = os.pathsep.join(filter(None, (_HOME, os.environ.get("PYTHONPATH"))))
             self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "trizone.cli.suite_server", *map(str, descriptors)],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
-                env=inherited | {PARENT_VARIABLE: str(os.getpid()), "PYTHONPATH": path},
+                env=inherited | {PARENT_VARIABLE: str(os.getpid()), "PYTHONPATH": import_path()},
                 pass_fds=descriptors,
                 start_new_session=True,  # fixtures still need it after Ctrl-C
             )
-        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.endpoint = f"http://127.0.0.1:{port}"
+        self.connections = ServerConnections(port)
         self._owner = os.getpid()
         self._replies = self._control.makefile("rb")
         self._numbers = count()
@@ -57,9 +62,11 @@ class ServerProcess:
 
     def call(self, command: str, **arguments: object) -> Any:
         """The command's result. Raises ValueError if the server refuses it, and RuntimeError if that has ended."""
+        if os.getpid() != self._owner:  # a forked worker must not reset the tables of the others
+            self._start()
         with self._turn, suppress(ConnectionError):
-            number = f"{os.getpid()}-{next(self._numbers)}"
-            self._control.sendall(dumps([number, command, arguments], allow_nan=False).encode() + b"\n")
+            number = next(self._numbers)
+            self._control.sendall(dumps([number, moto_account(), command, arguments], allow_nan=False).encode() + b"\n")
             for line in self._replies:
                 answered, result, error = loads(line)
                 if answered != number:  # a test's time limit has interrupted an earlier call
@@ -73,6 +80,7 @@ class ServerProcess:
         """Stop the child and wait for it. A forked copy of the parent leaves it running."""
         if os.getpid() != self._owner:
             return
+        self.connections.close()
         with self._control, self._replies, suppress(OSError):
             self._control.shutdown(socket.SHUT_RDWR)
         with suppress(subprocess.TimeoutExpired):

@@ -58,6 +58,10 @@ class SuitePlugin:
         if _definitions(request, SEED)[-1].scope in scopes:
             self._run.tables.use_seed(str(self._seed_of(request) or ""))
 
+    def pytest_collection_finish(self) -> None:
+        """Set the endpoint variables. The controller of xdist collects nothing, so its workers inherit none."""
+        self._run.set_endpoint_variables()
+
     def pytest_runtest_logstart(self) -> None:
         """Forget the requests of the previous test."""
         self._run.take_latest()
@@ -73,19 +77,19 @@ class SuitePlugin:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Count the requests. A worker of xdist passes its results on."""
         self._requests += self._run.requests()
-        getattr(session.config, "workeroutput", {})["trizone"] = self._requests, self._run.unhit
+        getattr(session.config, "workeroutput", {})["trizone"] = self._requests, self._run.warnings
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: object) -> None:
         """Add the results of a worker of xdist."""
-        requests, unhit = getattr(node, "workeroutput", {}).get("trizone", (0, []))
+        requests, warnings = getattr(node, "workeroutput", {}).get("trizone", (0, []))
         self._requests += requests
-        self._run.unhit += unhit
+        self._run.warnings += warnings
 
     def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
         """Print the count and the warnings."""
         if not config.option.collectonly:
-            for line in summary(self._requests, self._run.unhit):
+            for line in summary(self._requests, self._run.warnings):
                 terminalreporter.write_line(line, yellow=line.startswith("Warning"))
 
 

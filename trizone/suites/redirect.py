@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import suppress
-from copy import copy
+from functools import partial
 from io import BytesIO
-from json import loads
 from types import ModuleType
 from typing import Any, Final, TypeAlias
 from urllib.parse import quote, urlsplit
+from weakref import WeakSet
 
 from trizone.local.own_clusters import is_own_cluster
-from trizone.suites.child import ServerProcess, moto_account
-from trizone.suites.connections import RawReply, ServerConnections
+from trizone.suites import capacities
+from trizone.suites.child import MOCKED_HEADER, ServerProcess, moto_account
+from trizone.suites.connections import RawReply
+from trizone.suites.lifetimes import is_mocking
 from trizone.suites.patches import Patches
 
 SERVICES: Final = ("dynamodb", "streams.dynamodb")
@@ -29,33 +30,41 @@ _Method: TypeAlias = Callable[..., Any]
 
 
 class Redirect:
-    """`on_create(region, table, was_for_aws)` hears of each CreateTable. `region` is that of the latest request."""
+    """`region` is that of the latest request. `hidden` has the values that the run's endpoint variables replace."""
 
-    def __init__(self, server: ServerProcess, patches: Patches, on_create: Callable[[str, str, bool], None]) -> None:
+    def __init__(self, server: ServerProcess, patches: Patches, warn: Callable[[str], None]) -> None:
         self.region = ""
-        self.connections = ServerConnections(server.port)
-        self._endpoint = server.endpoint
-        self._on_create = on_create
+        self.hidden: dict[str, str | None] = {}
+        self._server = server
+        self._warn = warn
+        self._endpoints: WeakSet[Any] = WeakSet()
         self._unpatched: tuple[object, ...] = ()
         patches.wrap("botocore.endpoint", "Endpoint.prepare_request", self._prepare, is_required=True)
         patches.wrap("botocore.httpsession", "URLLib3Session.send", self._send)
         patches.wrap("botocore.httpsession", "ProxyConfiguration.proxy_url_for", self._proxy_for)
         patches.wrap("botocore.configprovider", ENDPOINT_FROM_VARIABLE, self._hide)
-        patches.wrap("botocore.signers", "RequestSigner.sign", _sign)
-        patches.wrap("aiobotocore.signers", "AioRequestSigner.sign", _sign)
         patches.wrap(MOTO_STUBBER, "BotocoreStubber.__call__", self._answer_as_moto)
         patches.after_import("aiobotocore.endpoint", self._remember_unpatched)
+
+    def close(self) -> None:
+        """Keep the clients that were redirected from reaching AWS later, such as in an exit handler."""
+        for endpoint in list(self._endpoints):
+            endpoint.prepare_request = partial(_prepare_after_run, endpoint)
 
     def _prepare(self, original: _Method, endpoint: Any, request: Any) -> Any:
         prepared = original(endpoint, request)
         if endpoint._endpoint_prefix not in SERVICES or is_own_cluster(prepared.url):
             return prepared
         self.region = region = request.context.get("client_region") or _signed_region(prepared)
-        if _header(prepared, "X-Amz-Target").endswith(".CreateTable"):
-            with suppress(ValueError, LookupError, TypeError):
-                host = urlsplit(prepared.url).hostname or ""
-                self._on_create(region, loads(prepared.body)["TableName"], host.endswith(AWS_DOMAINS))
-        prepared.url = f"{self._endpoint}/key/{quote(moto_account())}{region and f'/region/{quote(region)}'}/"
+        self._endpoints.add(endpoint)
+        if is_mocking() or (urlsplit(prepared.url).hostname or "").endswith(AWS_DOMAINS):
+            prepared.headers[MOCKED_HEADER] = b"1"
+        is_create = ".CreateTable" in repr(prepared.headers.get("X-Amz-Target"))
+        if is_create and (body := capacities.on_demand_if_null(prepared.body)):
+            prepared.body, prepared.headers["Content-Length"] = body, str(len(body))
+            self._warn(capacities.WARNING)
+        prefix = f"/key/{quote(moto_account())}" + (region and f"/region/{quote(region)}")
+        prepared.url = f"{self._server.endpoint}{prefix}/"
         prepared.trizone_seconds = getattr(request.context.get("client_config"), "read_timeout", None)
         prepared.trizone_may_block = not type(endpoint).__module__.startswith("aiobotocore") or self._expects_moto()
         return prepared
@@ -80,24 +89,25 @@ class Redirect:
     def _post(self, request: Any) -> RawReply:
         from botocore.exceptions import ConnectionClosedError, ReadTimeoutError
 
-        path, body = request.url.removeprefix(self._endpoint), request.body or b""
+        path, body = request.url.removeprefix(self._server.endpoint), request.body or b""
         try:
             content = body.encode() if isinstance(body, str) else body
-            return self.connections.post(path, request.headers, content, request.trizone_seconds)
+            return self._server.connections.post(path, request.headers, content, request.trizone_seconds)
         except TimeoutError as error:
             raise ReadTimeoutError(endpoint_url=request.url, error=error) from None
         except OSError as error:
             raise ConnectionClosedError(endpoint_url=request.url, error=error, request=request) from None
 
     def _is_redirected(self, request: Any) -> bool:
-        return hasattr(request, "trizone_seconds") and request.url.startswith(f"{self._endpoint}/")
+        return hasattr(request, "trizone_seconds") and request.url.startswith(f"{self._server.endpoint}/")
 
     def _proxy_for(self, original: _Method, configuration: Any, url: str) -> Any:
-        return None if url.startswith(f"{self._endpoint}/") else original(configuration, url)
+        return None if url.startswith(f"{self._server.endpoint}/") else original(configuration, url)
 
     def _hide(self, original: _Method, provider: Any) -> Any:
         """The endpoint variables are for child processes. Clients here keep the endpoint that they would have had."""
-        return None if (url := original(provider)) == self._endpoint else url
+        url = original(provider)
+        return self.hidden.get(provider._get_service_env_var_name()) if url == self._server.endpoint else url
 
     def _remember_unpatched(self, module: ModuleType) -> None:
         self._unpatched = _response_path(module)
@@ -116,25 +126,13 @@ def _response_path(module: ModuleType) -> tuple[object, ...]:
     return module.convert_to_response_dict, module.AioEndpoint._send, module.AioEndpoint._do_get_response
 
 
-def _sign(original: _Method, signer: Any, operation_name: str, request: Any, *arguments: Any, **keywords: Any) -> Any:
-    """Leave a request unsigned if there are no credentials, or if fetching them would call AWS."""
-    credentials = signer._credentials
-    needs_aws = credentials is None or hasattr(credentials, "refresh_needed")
-    if needs_aws and signer.signing_name == "dynamodb" and not is_own_cluster(request.url):
-        from botocore import UNSIGNED
-
-        request.context.setdefault("client_region", signer.region_name)
-        request.context["auth_type"] = "none"
-        signer = copy(signer)
-        signer._signature_version = UNSIGNED
-    return original(signer, operation_name, request, *arguments, **keywords)
-
-
-def _header(request: Any, name: str) -> str:
-    value = request.headers.get(name, "")
-    return value.decode() if isinstance(value, bytes) else str(value)
+def _prepare_after_run(endpoint: Any, request: Any) -> Any:
+    prepared = type(endpoint).prepare_request(endpoint, request)
+    if not hasattr(prepared, "trizone_seconds"):  # a later run in this process would have redirected it
+        raise RuntimeError("This client has called Trizone in a test run, which has ended.")
+    return prepared
 
 
 def _signed_region(request: Any) -> str:
     """For libraries that build requests themselves, such as PynamoDB 5."""
-    return _header(request, "Authorization").rpartition("/dynamodb/")[0].rpartition("/")[2]
+    return repr(request.headers.get("Authorization", "")).rpartition("/dynamodb/")[0].rpartition("/")[2]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.faults import FaultHandle, Faults, FaultStatus
-from trizone.suites.child import moto_account
 from trizone.suites.run import SuiteRun
 
 
@@ -19,7 +18,8 @@ class RegionalFaults(Faults):
     def add(self, kind: str, **options: Any) -> FaultHandle:
         """Set a fault by the name that the command line uses."""
         self._run.tables.keeps_faults = True
-        return self._in(self._region or self._run.region_of(str(options.get("table") or ""))).add(kind, **options)
+        found = self._run.region_of(str(options.get("table") or ""))  # this also tells the server the account
+        return self._in(self._region or found).add(kind, **options)
 
     def _request(self, method: str, id_: int | None) -> list[FaultStatus]:
         regions = [self._region or self._run.region_of()]
@@ -28,4 +28,4 @@ class RegionalFaults(Faults):
         return [status for region in regions for status in self._in(region)._request(method, id_)]
 
     def _in(self, region: str) -> Faults:
-        return Faults(self._run.process.endpoint, (moto_account(), "any"), region)
+        return Faults(self._run.process.endpoint, ("any", "any"), region)

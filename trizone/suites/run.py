@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import ClassVar
@@ -10,35 +11,41 @@ from typing import ClassVar
 from trizone.local.aws_environment import ENDPOINT_VARIABLES, NO_REQUESTS, region_in
 from trizone.local.terminal import counted, printable
 from trizone.suites.child import ServerProcess
+from trizone.suites.identities import patch_identities
 from trizone.suites.lifetimes import TableLifetimes
 from trizone.suites.patches import Patches
 from trizone.suites.redirect import Redirect
 
 
 class SuiteRun:
-    """Starts the server and redirects requests until `close`. `unhit` has a line for each fault without a hit."""
+    """Starts the server and redirects requests until `close`. `warnings` are for the summary."""
 
     current: ClassVar[SuiteRun | None] = None
 
     def __init__(self) -> None:
-        self.unhit: list[str] = []
+        self.warnings: list[str] = []
         self._stack = stack = ExitStack()
         self.process = ServerProcess()
         stack.callback(self.process.close)
         patches = Patches()
         stack.callback(patches.close)
         self.tables = TableLifetimes(self.process, patches)
-        self._redirect = Redirect(self.process, patches, self.tables.created)
-        stack.callback(self._redirect.connections.close)
-        self._inherited = {name: os.environ.get(name) for name in ENDPOINT_VARIABLES}
-        variables = dict.fromkeys(ENDPOINT_VARIABLES, self.process.endpoint)
-        stack.enter_context(_environment(variables | {"AWS_EC2_METADATA_DISABLED": "true"}))
+        self._redirect = Redirect(self.process, patches, self.warnings.append)
+        stack.callback(self._redirect.close)
+        patch_identities(patches)
+        stack.enter_context(_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
         stack.callback(setattr, SuiteRun, "current", SuiteRun.current)
         SuiteRun.current = self
 
     def close(self) -> None:
         """Undo the patches and stop the server."""
         self._stack.close()
+
+    def set_endpoint_variables(self) -> None:
+        """Redirect child processes too. Call it once the suite's imports have set their own variables."""
+        if not self._redirect.hidden:
+            self._redirect.hidden = {name: os.environ.get(name) for name in ENDPOINT_VARIABLES}
+            self._stack.enter_context(_environment(dict.fromkeys(ENDPOINT_VARIABLES, self.process.endpoint)))
 
     def region_of(self, table: str = "") -> str:
         """The region with this table. Among several, or without one, that of the latest request or the environment."""
@@ -48,14 +55,14 @@ class SuiteRun:
     @contextmanager
     def without_endpoint_variables(self) -> Iterator[None]:
         """For a test that points its child processes at a cluster of its own."""
-        with _environment(self._inherited):
+        with _environment(self._redirect.hidden):
             yield
 
     def end_faults(self, test: str) -> None:
         """End the faults of this test, and note those that no request has met."""
         if self.tables.keeps_faults:
             self.tables.keeps_faults = False
-            self.unhit += [f"{fault} in {test}" for fault in self.process.call("end_faults")]
+            self.warnings += [f"a fault was never hit: {fault} in {test}" for fault in self.process.call("end_faults")]
 
     def take_latest(self) -> str:
         """The last requests since the previous call, a line each."""
@@ -70,11 +77,18 @@ class SuiteRun:
         return 0
 
 
-def summary(requests: int, unhit: Sequence[str]) -> list[str]:
+def finish(run: SuiteRun) -> None:
+    """Print the summary and close the run."""
+    run.end_faults("this run")
+    print(*summary(run.requests(), run.warnings), sep="\n", file=sys.stderr)
+    run.close()
+
+
+def summary(requests: int, warnings: Sequence[str]) -> list[str]:
     """The lines for the end of a run."""
     advice = "These tests do not call DynamoDB, or they replace botocore's clients with mocks."
     first = f"Trizone served {counted(requests, 'request')}." if requests else f"{NO_REQUESTS} {advice}"
-    return [first, *(printable(f"Warning: a fault was never hit: {each}") for each in unhit)]
+    return [first, *(printable(f"Warning: {each}") for each in dict.fromkeys(warnings))]
 
 
 @contextmanager

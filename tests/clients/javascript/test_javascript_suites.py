@@ -175,7 +175,7 @@ def test_workers_collide_without_the_recipe(tmp_path: Path, name: str) -> None:
 def test_jest_dynamodb_uses_the_running_server(tmp_path: Path, versions: dict[str, str]) -> None:
     port = copy_project("jest-dynamodb", tmp_path, versions)
     # The preset lists, creates, lists and deletes.
-    run_suite(tmp_path, f"--port={port}", "--forceExit").assert_passed(requests=4 + 2 * FILES)
+    run_suite(tmp_path, f"--port={port}").assert_passed(requests=4 + 2 * FILES)
 
 
 @pytest.mark.parametrize(("options", "creations"), [("", 2), (ADVANCED, 1)], ids=["preset", "advanced"])

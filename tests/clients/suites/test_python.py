@@ -19,3 +19,4 @@ def test_a_suite_with_other_clients_runs_unchanged(tmp_path):
         pytest.skip(str(error))
     output = run_suite(tmp_path, *PYTEST, "--trizone", "asynchronous.py", python=folder / "bin/python")
     assert "\n6 passed" in output, output
+    assert output.count("Warning: tables with null capacities") == 1

@@ -54,7 +54,7 @@ class Order(Model):
     id = UnicodeAttribute(hash_key=True)
 
     class Meta:
-        table_name, region, billing_mode = "orders", "eu-west-2", "PAY_PER_REQUEST"
+        table_name, region = "orders", "eu-west-2"
 
 
 @pytest.mark.parametrize("name", "ab")

@@ -1,7 +1,9 @@
 """A suite that passes under `pytest --trizone`."""
 
+import atexit
 import json
 import logging
+import multiprocessing
 import os
 import subprocess
 import sys
@@ -12,6 +14,7 @@ from unittest.mock import patch
 import boto3
 import pytest
 from botocore.config import Config
+from botocore.credentials import DeferredRefreshableCredentials
 from botocore.exceptions import ReadTimeoutError
 from moto import mock_aws
 from shop import AT_IMPORT, KEY, cached, charge, create, definition, fresh, tables
@@ -69,8 +72,12 @@ class TestWiderScope:
 
 def test_a_table_for_the_suites_own_server_outlives_a_mock(trizone_server):
     create("local", fresh(endpoint_url="http://127.0.0.1:1"))
+    create(client=fresh(endpoint_url="http://127.0.0.1:1"))
+    AT_IMPORT.delete_table(TableName="orders")
     with mock_aws():
         create(DeletionProtectionEnabled=True)
+        with pytest.raises(AT_IMPORT.exceptions.ResourceInUseException):
+            create("local")
     assert tables() == ["local"]
     trizone_server.reset()
     assert tables() == []
@@ -86,6 +93,9 @@ def test_patches_and_caplog_do_not_reach_the_server(caplog):
     ):
         create()
         assert [charge(), charge(), charge()] == [1, 2, 3]
+        for _ in range(2):
+            AT_IMPORT.transact_write_items(TransactItems=[{"Delete": {"TableName": "orders", "Key": KEY}}])
+            assert charge() == 1
     assert (sleep.call_count, [each for each in caplog.records if "trizone" in each.name]) == (0, [])
 
 
@@ -101,7 +111,8 @@ def test_items_expire_when_the_clock_advances(trizone_server):
     assert AT_IMPORT.scan(TableName="orders")["Count"] == 0
 
 
-def test_faults_reach_the_applications_region(trizone_faults):
+def test_faults_reach_the_applications_region(trizone_faults, monkeypatch):
+    monkeypatch.setenv("MOTO_ACCOUNT_ID", "111122223333")
     with mock_aws():
         create(client=(client := fresh("ap-south-1")))
         lost = trizone_faults.lost_reply(table="orders", next=1)
@@ -135,6 +146,7 @@ class TestSeed:
         throttle = trizone_faults.throttle(next=1)
         with mock_aws():
             assert (throttle.hits, charge(), throttle.hits) == (0, 42, 1)
+            trizone_faults.disk_full()
 
     @pytest.mark.trizone_seed(None)
     def test_a_marker_overrides_it(self):
@@ -161,3 +173,20 @@ def test_a_child_process_reaches_the_same_tables():
     create()
     subprocess.run([sys.executable, "-c", "import shop; shop.charge()"], check=True)
     assert charge() == 2
+
+
+def test_credentials_are_not_fetched_and_a_late_call_fails():
+    session = boto3.Session()
+    session._session._credentials = DeferredRefreshableCredentials(pytest.fail, "sso")
+    client = session.client("dynamodb")
+    assert tables(client) == []
+    tables(client := fresh(aws_access_key_id="any", aws_secret_access_key="any"))
+    atexit.register(client.list_tables)
+
+
+def test_a_forked_workers_mock_leaves_these_tables_alone(trizone_server):
+    create()
+    (worker := multiprocessing.get_context("fork").Process(target=mock_aws(create))).start()
+    worker.join()
+    assert (worker.exitcode, tables()) == (0, ["orders"])
+    trizone_server.reset()
