@@ -243,6 +243,7 @@ class PeerLink:
         self._control = AppendLane(self, list, CONTROL_METHOD)
         self._needs_control = asyncio.Event()
         self._dirty: dict[HostedReplica, int] = {}
+        self._unanswered: dict[int, tuple[int, int]] = {}  # as `AppendLane.answered` returns them
         self._fetching: set[HostedReplica] = set()
         self._fetched: list[tuple[HostedReplica, Append]] = []
         self._silent_since: float | None = None  # when the oldest unanswered beat was sent
@@ -357,8 +358,17 @@ class PeerLink:
             reply = BeatReply(frame.beat_reply.sequence, frame.beat_reply.unfollowed)
             if unfollowed := self.beats.answered(reply, self.now()):
                 self._listener.not_followed(self, unfollowed)
+            if self._unanswered:
+                self._retry_unanswered(frozenset(unfollowed))
         elif frame.HasField("appended"):
             self._take_answer(frame.appended, lane)
+
+    def _retry_unanswered(self, unfollowed: frozenset[int]) -> None:
+        """A replica that began to follow just after it ignored an Append never asks for another one."""
+        unanswered, self._unanswered = self._unanswered, {}
+        for partition, (replica, peer) in unanswered.items():
+            if partition not in unfollowed and (hosted := self._listener.hosted(partition, replica)) is not None:
+                self.wake(hosted, peer)
 
     def _take_answer(self, answer: replication_pb2.AppendBatchReply, lane: AppendLane) -> None:
         carried = lane.answered(answer.sequence)
@@ -373,11 +383,11 @@ class PeerLink:
                 self._fetching.discard(hosted)
                 hosted.step(convert.append_reply_from_wire(appended))
         for partition, (replica, peer) in unanswered.items():
-            # The replica is not open there, or not yet. The answer to a beat will say that it does not follow, and ask
-            # for another try.
+            # The replica is not open there, or not yet. The answer to the next beat causes another try.
             if (hosted := self._listener.hosted(partition, replica)) is not None:
                 self._fetching.discard(hosted)
                 hosted.replica.sending.lane_broken(peer)
+                self._unanswered[partition] = replica, peer
 
     def changed(self) -> None:
         """A lane has a new stream: what was in flight on the old one may not have arrived."""

@@ -307,3 +307,11 @@ async def test_a_large_batch_that_needs_longer_is_not_sent_again_forever() -> No
         assert not await survives(BATCH_BYTES, 60)
         assert await survives(BATCH_BYTES, 0)
         assert not await survives(BATCH_BYTES, 5), "the link is fast again"
+
+
+async def test_an_ignored_append_is_sent_again_even_if_the_replica_follows_by_now() -> None:
+    async with linked(replica := Replica()) as (link, pipe):
+        link.wake(cast(Any, replica), THEIRS)
+        pipe.answer((await pipe.next_appends()).sequence)
+        pipe.coming.put_nowait(replication_pb2.PeerFrame(beat_reply={"sequence": 1}).SerializeToString())
+        assert (await pipe.next_appends()).sequence == 2
