@@ -19,7 +19,7 @@ from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.features import Feature
-from trizone.cluster.flush_counts import FlushCounts, Witness
+from trizone.cluster.flush_counts import CONTRADICTED, FlushCounts, Witness
 from trizone.cluster.net.transport import Handlers, Server, Transport
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
@@ -212,7 +212,7 @@ class StorageNode:
             await self._close()
         except LogError as error:
             if isinstance(error, LogContradicted):  # a power cut would make it forget that those entries are committed
-                await self.witness.forbid_starts()
+                await self.witness.forbid_starts(CONTRADICTED)
             with suppress(OSError):  # the stores are not the cause, so repeated starts must not discard them
                 stop_files.record_steady(self._seams.disk, self.settings.data)
             raise

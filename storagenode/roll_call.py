@@ -16,6 +16,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 
 METHOD: Final = "Admin/RollCall"
 CALL_SECONDS: Final = 1.0
+EXCUSE_SECONDS: Final = 4.0
 PAUSE_SECONDS_FIRST, PAUSE_SECONDS_MAX = 0.2, 30.0
 
 _log = logging.getLogger(__name__)
@@ -34,7 +35,12 @@ async def run_roll_call(parts: NodeParts, witness: Witness) -> None:
 
 
 async def _end_wait(parts: NodeParts, witness: Witness) -> None:
-    await asyncio.sleep(parts.settings.roll_call_seconds)
+    left = parts.settings.roll_call_seconds
+    while left > EXCUSE_SECONDS:
+        await asyncio.sleep(EXCUSE_SECONDS)
+        left -= EXCUSE_SECONDS
+        _excuse_lost_disks(parts, witness)
+    await asyncio.sleep(left)
     unanswered = [hosted for hosted in parts.replicas if not parts.peers.admits(hosted)]
     witness.roll_call.is_waiting = False
     for hosted in unanswered:
@@ -42,6 +48,19 @@ async def _end_wait(parts: NodeParts, witness: Witness) -> None:
         hosted.touch()
     if unanswered:
         _log.warning("%d replicas go on without an answer from all of their peers", len(unanswered))
+
+
+def _excuse_lost_disks(parts: NodeParts, witness: Witness) -> None:
+    """A node that was removed, or whose name a newer one has taken, will never answer."""
+    topology = parts.topology()
+    newest = {each.name: each.id for each in sorted(topology.nodes.values(), key=lambda each: each.version)}
+    lost = (topology.nodes.keys() - newest.values()) | topology.former_nodes.keys()
+    witness.roll_call.answered |= lost
+    for hosted in parts.replicas if lost else ():
+        replica = hosted.replica
+        if replica.doubt.seconds and lost & set(map(hosted.node_of, replica.voters)) and parts.peers.admits(hosted):
+            replica.doubt.end()
+            hosted.touch()
 
 
 async def _ask_auto_admin(parts: NodeParts, witness: Witness, address: str) -> None:

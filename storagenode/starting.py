@@ -15,7 +15,7 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.storagenode.identity import Identity
-from trizone.storagenode.log.errors import LogBroken, LogCorrupt, LogError, LogForgotten, LogFull
+from trizone.storagenode.log.errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.space.disk_space import DiskSpace
@@ -46,7 +46,7 @@ def open_log(
     def before_writing(flushes: int) -> None:
         """The stores of a node that has lost its log may be the last copy, so they go only now."""
         if evidence := counts.loss(identity.node, identity.counted(flushes)):
-            raise LogForgotten(evidence)
+            raise LogContradicted() if counts.is_contradicted else LogForgotten(evidence)
         if stop is LastStop.KEEPS_CRASHING:
             _log.error("the process crashed again and again: its stores are thrown away and rebuilt from the log")
         stores.clear_staged()

@@ -51,8 +51,10 @@ class LogForgotten(LogBroken):
 class LogContradicted(LogBroken):
     """A leader's log differs from this node's in a committed entry."""
 
-    def __init__(self, partition: int) -> None:
+    def __init__(self, partition: int = 0) -> None:
+        which = f"partition {partition}" if partition else "a partition"
         super().__init__(
-            f"the other replicas of partition {partition} have lost acknowledged writes, and have gone on without "
-            f"them. Keep this node's data folder, which has the only copy. To go on too, {LogCorrupt.REMEDY}"
+            f"the other replicas of {which} have lost acknowledged writes, and have gone on without "
+            f"them. Keep this node's data folder, which has the only copy. If both other zones run, go on too: "
+            f"{LogCorrupt.REMEDY}. Otherwise see docs/running/disks.md"
         )

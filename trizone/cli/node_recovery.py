@@ -67,6 +67,7 @@ def recover(arguments: argparse.Namespace) -> int:
         if orders:
             node.lead_alone(orders)
             print(f"{len(orders)} partitions go on with this node's replicas once node {settings.name} is started.")
+            print("Do not start the other replicas' nodes on their old folders: any that has newer writes would stop.")
     return 0
 
 
@@ -84,8 +85,10 @@ def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) 
 def _settings(data: Path, files: Sequence[str], name: str) -> StorageNodeSettings:
     """The node's settings, from its files or from those that `trizone up` wrote into `data`."""
     path = DataDirectory(data).config / f"{name}.toml"
-    if not files and not path.exists():
-        raise CommandError(f"There is no node {name} of a cluster in {data}; name its settings with --config.")
+    if not files and not (path.exists() and (data / "nodes" / name).is_dir()):
+        known = ", ".join(sorted(each.name for each in data.glob("nodes/*")))
+        advice = f"its storage nodes are {known}" if known else "name its settings with --config"
+        raise CommandError(f"There is no node {name} of a cluster in {data}; {advice}.")
     settings = settings_in(files or [str(path)], [StorageNodeSettings], None if files else {})
     if settings.name != name:
         raise CommandError(f"The settings are of node {settings.name}, not of {name}.")

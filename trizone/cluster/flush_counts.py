@@ -26,6 +26,8 @@ FILE_NAME: Final = "flushes"
 SAVE_SECONDS: Final = 1.0
 FORGOTTEN: Final = (1 << 64) - 1
 """The own count of a process whose loss another one has proved. No log reaches it."""
+CONTRADICTED: Final = FORGOTTEN - 1
+"""The same for a process whose committed entries the others have lost."""
 
 _FIELDS: Final = struct.Struct("<QQQ4x")
 _RECORD_BYTES: Final = _FIELDS.size + 4
@@ -56,9 +58,14 @@ class FlushCounts:
         """The evidence that a log with this count has lost its end; empty if there is none."""
         if owner != self.owner or flushes >= self._flushes:
             return ""
-        if self._flushes == FORGOTTEN:
+        if self._flushes >= CONTRADICTED:
             return "an earlier start has found that other processes know a different log"
         return f"the end of the log is lost: it has {flushes} of {self._flushes} flushes"
+
+    @property
+    def is_contradicted(self) -> bool:
+        """Whether an earlier start has found that the others have lost what this process has."""
+        return self._flushes == CONTRADICTED
 
     def mark(self, owner: int, flushes: int) -> None:
         """Raise the own count, without a sync. It is only evidence, so an error stops nothing."""
@@ -135,10 +142,10 @@ class Witness:
         await self.forbid_starts()
         return self._evidence
 
-    async def forbid_starts(self) -> None:
+    async def forbid_starts(self, count: int = FORGOTTEN) -> None:
         """Make later starts on this disk fail, also if no witness is there then."""
-        await self._executor.run(partial(self.mark, FORGOTTEN))
-        self._saved_flushes = FORGOTTEN
+        await self._executor.run(partial(self.mark, count))
+        self._saved_flushes = count
         await self.save()
 
     def _lost(self, evidence: str) -> None:

@@ -60,6 +60,20 @@ def test_an_endless_wait_also_covers_a_rollback_that_nobody_saw():
     run_case(1, Case(holder_returns_after=60.0, writes=1), roll_call_seconds=inf)
 
 
+def test_an_endless_wait_ends_for_a_peer_whose_disk_was_replaced():
+    async def story(world):
+        await world.start()
+        await world.write(5)
+        await asyncio.gather(*(node.crash() for node in world.cluster.nodes))
+        world.cluster.nodes[0].lose_disk()
+        world.cluster.start()
+        await asyncio.sleep(30)
+        await world.settle()
+        await world.check_items()
+
+    run(12, story, in_memory=True, roll_call_seconds=inf)
+
+
 @pytest.mark.parametrize("absent", [0, 1])
 @pytest.mark.parametrize("power_lost", [False, True])
 def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost, absent):
@@ -144,7 +158,7 @@ def test_a_node_keeps_committed_writes_that_the_others_have_gone_on_without():
         victim.start()
         third.start()
         assert await world.cluster.until(lambda: victim.leads or third.leads, 10)
-        for reason in ("which has the only copy", "an earlier start has found"):
+        for reason in ("replicas of partition 1 have lost", "replicas of a partition have lost"):
             world.cluster.failures.clear()
             holder.start()
             assert await world.cluster.until(lambda: world.cluster.failures, 5)
