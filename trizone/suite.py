@@ -46,6 +46,8 @@ class SuiteServer:
 
     def advance_clock(self, seconds: float) -> float:
         """As `Cluster.advance_clock`, for all regions. Items expire only in this call."""
+        if type(seconds) not in (int, float) or not abs(seconds) < 2**63:
+            raise ValueError(f"The clock advances by a number of seconds, not by {seconds!r}.")
         return float(self._run.process.call("advance_clock", seconds=seconds))
 
     def reset(self) -> None:

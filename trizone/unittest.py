@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import atexit
 import os
+import sys
 import unittest
 from contextlib import ExitStack
 from typing import Any
@@ -17,11 +18,18 @@ __all__ = ["main"]
 def main() -> None:
     """Run the tests that the command line names, and exit as unittest does."""
     parser = argparse.ArgumentParser("python -m trizone.unittest", add_help=False, allow_abbrev=False)
-    parser.add_argument("--trizone-reset", action="store_true")
-    parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath)
+    parser.add_argument("--trizone-reset", action="store_true", help="delete the tables of each test when it ends")
+    parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath, help="load its files for each test")
     options, others = parser.parse_known_args()
+    if {"-h", "--help"}.intersection(others):
+        parser.exit(message=f"{parser.format_help()}\nAll other arguments are those of python -m unittest.\n")
     atexit.register(finish, run := SuiteRun())
-    run.tables.use_seed(options.trizone_seed or "")
+    try:
+        run.tables.use_seed(options.trizone_seed or "")
+    except ValueError as error:
+        atexit.unregister(finish)
+        run.close()
+        sys.exit(str(error))
     runner = _runner(run, resets=bool(options.trizone_reset or options.trizone_seed))
     unittest.main(module=None, argv=[parser.prog, *others], testRunner=runner)
 

@@ -64,7 +64,7 @@ def add_server_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     advance.add_argument("seconds", type=_duration, metavar="TIME", help="seconds, or a time such as 15m, 2h or 30d")
     advance.set_defaults(run=_advance)
     for command in (reset, advance):
-        command.add_argument("--key", default="", help="with --isolate, only for this access key (all keys)")
+        command.add_argument("--key", type=_key, help="with --isolate, only for this access key (all keys)")
         add_target(command)
 
 
@@ -122,7 +122,7 @@ def _reset(arguments: argparse.Namespace) -> int:
     from trizone.client.server_routes import RESET_PATH, ResetRequest
 
     _ask(arguments, RESET_PATH, ResetRequest(arguments.empty), dict)
-    print("The server is reset.")
+    print(f"The tables of the key {arguments.key} are reset." if arguments.key else "The whole server is reset.")
     return 0
 
 
@@ -139,11 +139,15 @@ def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_
 
     from trizone.client.router_client import COMMAND_ANSWER_S
 
-    if not re.fullmatch(r"[A-Za-z0-9_.+=@:-]*", arguments.key):
-        raise CommandError(f"{arguments.key!r} is not an access key.")
     router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
-    prefix = arguments.key and f"/key/{arguments.key}"
+    prefix = f"/key/{arguments.key}" if arguments.key else ""
     return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_ANSWER_S)
+
+
+def _key(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9_.+=@:-]+", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an access key")
+    return text
 
 
 def _duration(text: str) -> float:

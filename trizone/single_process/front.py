@@ -83,7 +83,7 @@ class Front:
             respond = partial(self._report, owner, request, respond)
         try:
             if request.target.startswith(b"/key/"):
-                raise validation("An endpoint with /key/KEY needs the option --isolate.")
+                raise validation("An endpoint with /key/KEY needs a key, and the option --isolate.")
             if request.target.startswith(_GUARDED):
                 self._guard(request)
             if request.target.startswith(_ROUTES):

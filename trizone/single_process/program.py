@@ -20,6 +20,10 @@ from trizone.local.terminal import counted, printable
 from trizone.single_process.options import ServerOptions
 from trizone.single_process.server import running_server
 
+ADVICE: Final = (
+    "Does the command start its own server, as pytest --trizone does? Do its clients name their own endpoint, or is "
+    "their SDK too old for AWS_ENDPOINT_URL_DYNAMODB?"
+)
 FROM_KEYBOARD: Final = (signal.SIGINT, signal.SIGQUIT)
 PASSED_ON: Final = (*FROM_KEYBOARD, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 
@@ -44,8 +48,7 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
             loop.add_signal_handler(number, partial(_pass_on, program, number, has_terminal))
         with nullcontext() if has_terminal else guarding_group(program.pid):
             code = await asyncio.to_thread(program.wait)
-    advice = "Do the clients name an endpoint of their own, or is their SDK too old for AWS_ENDPOINT_URL_DYNAMODB?"
-    say(f"Trizone served {counted(front.requests, 'request')}." if front.requests else f"{NO_REQUESTS} {advice}")
+    say(f"Trizone served {counted(front.requests, 'request')}." if front.requests else f"{NO_REQUESTS} {ADVICE}")
     return code if code >= 0 else 128 - code
 
 

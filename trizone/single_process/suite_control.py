@@ -16,6 +16,7 @@ import orjson
 
 from trizone.client.router_client import RouterClient
 from trizone.cluster.faults.model import REQUEST_KINDS
+from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import ApiError
 from trizone.local.aws_environment import region_in
 from trizone.router.http.messages import HttpRequest, HttpResponse
@@ -91,6 +92,15 @@ class _SuiteCommands:
         if scope == "mock" or not spared:
             self._of_mock.clear()
         await self._tenants.reset("", prepare, spared)
+
+    async def check_seed(self, seed: str) -> None:
+        """Load it into a spare cluster, so that a bad file is not taken for an error of the application."""
+        owner, prepare = Owner("", self._tenants.options.region), partial(self._load_seed, seed)
+        trial = Tenant(owner, self._tenants.options, AdvancingClock(), prepare, self._tenants.replies)
+        try:
+            await trial.services()
+        finally:
+            await trial.close()
 
     async def _tables(self) -> list[tuple[Tenant, dict[str, str]]]:
         found = []

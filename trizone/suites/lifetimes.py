@@ -17,16 +17,20 @@ class TableLifetimes:
     def __init__(self, server: ServerProcess, patches: Patches) -> None:
         self.keeps_faults = False
         self._server = server
-        self._seed = ""
+        self.seed = ""
+        self._checked = {""}
         patches.wrap("moto.core.base_backend", "BackendDict.reset", self._mock_is_reset)
         patches.wrap("moto.dynamodb.models", "DynamoDBBackend.reset", self._mock_is_reset)
         patches.wrap("moto.moto_api._internal.models", "MotoAPIBackend.reset", self._server_is_reset)
         patches.wrap("http.client", "HTTPConnection.putrequest", self._watch_http)
 
     def use_seed(self, seed: str) -> None:
-        """Replace the tables of the previous seed, if this is another one."""
-        if seed != self._seed:
-            self._seed = seed
+        """Replace the tables of the previous seed, if this is another one. Raises ValueError for a bad seed."""
+        if seed not in self._checked:
+            self._server.call("check_seed", seed=seed)
+            self._checked.add(seed)
+        if seed != self.seed:
+            self.seed = seed
             self.reset("seed")
 
     @contextmanager
@@ -39,7 +43,7 @@ class TableLifetimes:
 
     def reset(self, scope: ResetScope = "all") -> None:
         """Delete the tables of this scope, and load the seed again."""
-        self._server.call("reset", scope=scope, seed=self._seed, in_place=self.keeps_faults)
+        self._server.call("reset", scope=scope, seed=self.seed, in_place=self.keeps_faults)
 
     def _mock_is_reset(self, original: Callable[..., None], backend: object) -> None:
         original(backend)

@@ -34,6 +34,7 @@ class SuitePlugin:
     def _trizone_test(self, request: pytest.FixtureRequest) -> Iterator[None]:
         with ExitStack() as stack:
             if OWN_CLUSTERS.isdisjoint(request.fixturenames):
+                stack.callback(self._run.tables.use_seed, self._run.tables.seed)
                 self._run.tables.use_seed(seed := str(self._seed_of(request) or ""))
                 if self._resets or seed or "trizone_client" in request.fixturenames:
                     stack.enter_context(self._run.tables.temporary_tables())
@@ -53,10 +54,13 @@ class SuitePlugin:
         """The server's faults, unless the test has a cluster of its own."""
         return None if has_own_cluster(request) else SuiteServer(self._run).faults
 
-    def seed_early(self, request: pytest.FixtureRequest, scopes: tuple[str, ...]) -> None:
+    def seed_early(self, request: pytest.FixtureRequest, scopes: tuple[str, ...]) -> Iterator[None]:
         """Load the seed for fixtures of a wider scope, if its own fixture has one of these scopes."""
+        before = self._run.tables.seed
         if _definitions(request, SEED)[-1].scope in scopes:
             self._run.tables.use_seed(str(self._seed_of(request) or ""))
+        yield
+        self._run.tables.use_seed(before)
 
     def pytest_collection_finish(self) -> None:
         """Set the endpoint variables. The controller of xdist collects nothing, so its workers inherit none."""
@@ -86,21 +90,29 @@ class SuitePlugin:
         self._requests += requests
         self._run.warnings += warnings
 
-    def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
+    def pytest_terminal_summary(self, terminalreporter: Any, exitstatus: int, config: pytest.Config) -> None:
         """Print the count and the warnings."""
-        if not config.option.collectonly:
+        if not config.option.collectonly and exitstatus != pytest.ExitCode.INTERRUPTED:
             for line in summary(self._requests, self._run.warnings):
                 terminalreporter.write_line(line, yellow=line.startswith("Warning"))
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _trizone_session(request: pytest.FixtureRequest) -> None:
-    request.config.stash[PLUGIN].seed_early(request, ("session",))
+def _trizone_session(request: pytest.FixtureRequest) -> Iterator[None]:
+    yield from request.config.stash[PLUGIN].seed_early(request, ("session",))
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _trizone_module(request: pytest.FixtureRequest) -> None:
-    request.config.stash[PLUGIN].seed_early(request, ("session", "package", "module"))
+def _trizone_module(request: pytest.FixtureRequest) -> Iterator[None]:
+    yield from request.config.stash[PLUGIN].seed_early(request, ("session", "package", "module"))
+
+
+@pytest.fixture(scope="class", autouse=True)
+def _trizone_class(request: pytest.FixtureRequest) -> Iterator[None]:
+    if request.cls is None:
+        yield
+    else:
+        yield from request.config.stash[PLUGIN].seed_early(request, ("session", "package", "module", "class"))
 
 
 def has_own_cluster(request: pytest.FixtureRequest) -> bool:

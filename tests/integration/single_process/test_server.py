@@ -163,6 +163,12 @@ def test_what_needs_processes_is_refused(words, capsys):
     assert "single" in capsys.readouterr().err
 
 
+def test_an_empty_key_does_not_mean_all_keys(capsys):
+    with pytest.raises(SystemExit):
+        parser("reset").parse_args(["reset", "--key", ""])
+    assert "is not an access key" in capsys.readouterr().err
+
+
 def test_released_abbreviations_keep_their_meaning():
     arguments = parser("up").parse_args(["up", "--s", "a=b", "--ro", "2"])
     assert (arguments.set, arguments.routers, arguments.single_process) == ([("a", "b")], 2, False)

@@ -1,9 +1,11 @@
 """`pytest --trizone` and `python -m trizone.unittest`, on the suites in tests/support/suites."""
 
+import json
 import re
 
 import pytest
 
+from tests.support.endpoint import new_table
 from tests.support.launching import eventually, is_alive
 from tests.support.suites.running import PYTEST, run_suite
 
@@ -13,6 +15,18 @@ def test_it(trizone_server):
     trizone_server.reset()
     print("server", trizone.suite.SuiteRun.current.process._process.pid, flush=True)
     os.kill(os.getpid(), 9)
+"""
+SEEDED = """
+import pytest, shop
+@pytest.fixture(scope="session")
+def trizone_seed(): return "orders.json"
+@pytest.fixture(scope="module")
+def wide(): shop.charge()
+@pytest.mark.trizone_seed("absent")
+def test_bad(): pass
+@pytest.mark.trizone_seed(None)
+def test_none(): assert shop.tables() == []
+def test_later(wide): assert shop.charge() == 2
 """
 UNTOUCHED = """
 import os, sys
@@ -60,6 +74,14 @@ def test_without_a_mock_tables_stay_unless_resets_are_asked_for(tmp_path, option
         "import shop\ndef test_a(): shop.create('own'), shop.charge()\ntest_b = test_a"
     )
     assert result in (output := run_suite(tmp_path, *PYTEST, option)), output
+
+
+@pytest.mark.slow
+def test_a_seed_marker_affects_only_its_test_and_a_bad_seed_fails_the_setup(tmp_path):
+    (tmp_path / "orders.json").write_text(json.dumps(new_table("orders", "id:S")))
+    (tmp_path / "test_it.py").write_text(SEEDED)
+    output = run_suite(tmp_path, *PYTEST, "--trizone")
+    assert re.search(r"(?s)ValueError: The seed \S+absent cannot be read.*2 passed, 1 error", output), output
 
 
 def test_the_server_does_not_outlive_a_killed_run(tmp_path):
