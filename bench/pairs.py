@@ -57,6 +57,12 @@ def _put_new(made: Requests, dice: random.Random) -> bytes:
     return made.raw("PutItem", {"TableName": made.table, "Item": item_of(0, dice.randbytes) | {"pk": {"S": TOKEN}}})
 
 
+def _put_as_sdk(made: Requests, dice: random.Random) -> bytes:
+    """With the headers by which a partition recognises an SDK's retries."""
+    headers = f"\r\namz-sdk-invocation-id: {TOKEN}\r\namz-sdk-request: attempt=1\r\n".encode()
+    return COMPARISON["put 1 KB"](made, dice).replace(b"\r\n", headers, 1)
+
+
 WORKLOADS = {
     "get": COMPARISON["get strong"],
     "get-eventual": COMPARISON["get eventual"],
@@ -64,6 +70,7 @@ WORKLOADS = {
     "query": COMPARISON["query of 20"],
     "put": COMPARISON["put 1 KB"],
     "put-new": _put_new,
+    "put-sdk": _put_as_sdk,
     "put-record": _put_record,
     "update": COMPARISON["update ADD"],
     "half-writes": COMPARISON["half writes"],

@@ -203,6 +203,24 @@ def test_the_container_deploys_a_stack_before_its_seed(command, tmp_path):
         assert (stack["name"], stack["status"]) == ("shop", "CREATE_COMPLETE")
 
 
+@pytest.mark.parametrize(("command", "faults"), [("", "on"), ("-jar DynamoDBLocal.jar -inMemory", "")])
+def test_the_container_runs_the_test_server(command, faults):
+    switches = [
+        "-e",
+        "TRIZONE_SINGLE_PROCESS=on",
+        "-e",
+        "TRIZONE_ISOLATE=on",
+        *["-e", "TRIZONE_FAULTS=on"] * bool(faults),
+    ]
+    with container(*switches, "trizone", *command.split()) as name:
+        one, two = (connect(ENDPOINT, (key, "any"), attempts=0) for key in ("one", "two"))
+        create(one)
+        assert two.list_tables()["TableNames"] == []
+        said = docker("exec", name, "sh", "-c", f"trizone reset 2>&1; echo {STATUS}http://127.0.0.1:8000)")
+        assert ("allows no faults" in said, said.split()[-1]) == (not faults, "400" if command else "200")
+        assert one.list_tables()["TableNames"] == ([] if faults else [TABLE])
+
+
 def test_the_readmes_steps_work_with_docker_exec():
     readme = page("README.md")
     (steps,) = [block for block in blocks(readme, "sh") if "put_orders" in block]

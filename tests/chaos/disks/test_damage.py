@@ -12,7 +12,6 @@ from tests.chaos.harness.deployment import CURRENT
 from tests.chaos.harness.real_cluster import until
 from tests.support.damage import logs, pages
 from tests.support.damage.pages import WRONG_UNTIL_SCRUB, Pages, damaged, put_back
-from tests.support.endpoint import new_table
 from tests.support.launching import finished
 from trizone.cluster.process import EXIT_CANNOT_START
 
@@ -27,8 +26,8 @@ TYPICAL = [
 ]
 OF_NODES = [*pages.DAMAGES, *logs.DAMAGES, *[OLDER_FOLDER] * 4]
 ROLES = [("leader", False), ("leader", True), ("follower", True), ("follower", False)]
-ALL = [(damage, *role) for damage, role in zip(OF_NODES, cycle(ROLES))]
-ALL += [(damage, ADMIN, False) for damage in pages.DAMAGES if "overflow" not in damage]
+ON_NODES = [(damage, *role) for damage, role in zip(OF_NODES, cycle(ROLES))]
+ON_ADMIN = [(damage, ADMIN, False) for damage in pages.DAMAGES if "overflow" not in damage]
 
 
 def damage_pages(folder, older, pattern, damage, random):
@@ -64,9 +63,8 @@ async def trial(cluster, damage, role, third_lags):
     partition, random = await cluster.in_step(), Random(f"{damage} {role}")
     follower, third = (name for name in NODES if name != partition.leader)
     victim, holder = (partition.leader, follower) if role == "leader" else (follower, partition.leader)
-    if role == ADMIN and "filler0" not in (await cluster.http.call("ListTables", {}))["TableNames"]:
-        for number in range(12):  # its store needs several pages
-            await cluster.http.call("CreateTable", new_table(f"filler{number}", "id:S"))
+    for protects in (True, False) * 30 * (role == ADMIN):  # its store needs several pages
+        await cluster.http.call("UpdateTable", {"TableName": cluster.table, "DeletionProtectionEnabled": protects})
     older = cluster.copy_of(ADMIN if role == ADMIN else victim)
     await cluster.put(range(240, 250), "c")
     if damage == OLDER_FOLDER:
@@ -116,7 +114,8 @@ async def scrubbed(cluster, name):
     "trials",
     [
         pytest.param(TYPICAL, id="typical", marks=pytest.mark.slow),
-        pytest.param(ALL, id="all", marks=pytest.mark.soak(minutes=12)),
+        pytest.param(ON_NODES, id="nodes", marks=pytest.mark.soak(minutes=8)),
+        pytest.param(ON_ADMIN, id="admin", marks=pytest.mark.soak(minutes=5)),
     ],
 )
 async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
@@ -127,7 +126,7 @@ async def test_damage_to_one_process_costs_no_item(trials, tmp_path, report):
             print(outcome := await trial(cluster, *each))
             outcomes[outcome] += 1
     report.say(f"{len(trials)} damages: {dict(outcomes)}")
-    assert outcomes.keys() >= {"repaired", "repaired after a crash", "waiting"}
+    assert outcomes.keys() >= ({"waiting"} if trials is ON_ADMIN else {"repaired", "repaired after a crash", "waiting"})
 
 
 @pytest.mark.slow

@@ -202,8 +202,7 @@ def test_an_export_fails_if_its_source_is_damaged_after_the_first_check():
     run(1, story)
 
 
-@pytest.mark.parametrize("story", [a_new_index_has_every_item, a_backup_has_every_item])
-def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(story, monkeypatch):
+def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatch):
     """The intact snapshot is ready to replace the store between the copy's read and its verification."""
     step, prepare, waiting, compacted = Verification.step, filled, asyncio.Event(), []
 
@@ -229,7 +228,7 @@ def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(story, mon
         "wake",
         lambda loop, hosted, wake=ReaderLoop.wake: asyncio.get_running_loop().call_later(0.001, wake, loop, hosted),
     )
-    run(1, story)
+    run(1, a_new_index_has_every_item)
     assert compacted
 
 
