@@ -1,4 +1,4 @@
-"""The test server's start and memory beside --ephemeral, and its memory over resets: python -m bench.single_process"""
+"""Start, memory and resets of the test server: python -m bench.features.single_process"""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def _resets(count: int) -> None:
 @exiting_on_sigterm()
 def main() -> None:
     """Read the options and measure."""
-    parser = argparse.ArgumentParser(prog="python -m bench.single_process", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m bench.features.single_process", description=__doc__)
     parser.add_argument("--turns", type=int, default=9, help="(9)")
     parser.add_argument("--resets", type=int, default=2_000, help="each after a CreateTable and a put (2000)")
     options = parser.parse_args()
