@@ -29,7 +29,9 @@ def differences(expected, found, *path):
         for key, value in expected.items():
             yield from differences(value, found[key], *path, key) if key in found else [f"{where} > {key}: gone"]
         return
-    if not isinstance(expected, list) or not isinstance(found, list) or {"default", "defaults"} & {*path[-2:]}:
+    if name == "adds options":  # a first option of the pytest plugin is an addition
+        is_kept = found or not expected
+    elif not isinstance(expected, list) or not isinstance(found, list) or {"default", "defaults"} & {*path[-2:]}:
         is_kept = expected == found or ("JSON" in path and NULL in (expected, found))
     elif name == "order":
         is_kept = found[: len(expected)] == expected
