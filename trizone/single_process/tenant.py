@@ -27,6 +27,9 @@ from trizone.router.json_protocol import JsonProtocol
 from trizone.single_process.addressing import Owner
 from trizone.single_process.options import Prepare, ServerOptions
 
+HELD_MAX = 1_000
+"""The most requests that wait for a start or a seed. SDKs retry the others."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -152,8 +155,11 @@ class Tenant:
             self._answer(request, error_response(self._failure))
         elif self._services is not None:
             self._services.router.queue.add(request, partial(self._answer, request))
-        else:
+        elif len(self._held) < HELD_MAX:
             self._held.append(request)
+        else:
+            request.leave_intake()
+            self._answer(request, error_response(unavailable("Too many requests are waiting for this cluster")))
 
     def _answer(self, request: HttpRequest, answer: HttpResponse) -> None:
         if waiting := self._unanswered.pop(id(request), None):

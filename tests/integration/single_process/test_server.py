@@ -1,5 +1,6 @@
 """`trizone up --single-process`: commands, resets, isolation and guards."""
 
+import asyncio
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,8 @@ from tests.support.launching import eventually, finished, running
 from trizone.__main__ import main, parser
 from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
-from trizone.single_process import tenants
+from trizone.router.http.messages import HttpRequest
+from trizone.single_process import tenant, tenants
 from trizone.single_process.addressing import Owner
 from trizone.single_process.options import ServerOptions
 
@@ -97,6 +99,15 @@ def test_keys_and_regions_have_their_own_tables_clocks_and_resets(isolated):
     with pytest.raises(two.exceptions.InternalServerError):
         ids(two)
     assert ids(two) == ["c", "seeded"]
+
+
+async def test_only_so_many_requests_wait_for_a_start(monkeypatch):
+    monkeypatch.setattr(tenant, "HELD_MAX", 2)
+    clusters, answers = tenants.Tenants(ServerOptions()), asyncio.Queue()
+    for _ in range(3):
+        clusters.of(Owner("", "")).handle(HttpRequest(b"GET", b"/", {}, b""), answers.put_nowait)
+    assert [(await answers.get()).status for _ in range(3)] == [503, 200, 200]
+    await clusters.reset("", None)
 
 
 async def test_the_clusters_are_bounded_and_a_reset_frees_their_places(monkeypatch):
