@@ -28,7 +28,7 @@ from trizone.dynamo.errors import internal
 
 WAIT_SECONDS = 5.0
 """How long the nodes that the newest copy names are waited for."""
-ASK_SECONDS = 2.0
+CALL_TIMEOUT_S = 2.0
 
 _log = logging.getLogger(__name__)
 
@@ -94,7 +94,7 @@ class Adoption:
         cluster_id = self._control.topology.cluster_id
         request = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
         try:
-            answer = await self._transport.call(address, "Node/Catalog", request, ASK_SECONDS)
+            answer = await self._transport.call(address, "Node/Catalog", request, CALL_TIMEOUT_S)
             update = update_from_wire(common_pb2.CatalogUpdate.FromString(answer))
             return Topology(cluster_id).with_update(update)
         except (TransportError, DecodeError, UpdateRefused, ValueError) as error:

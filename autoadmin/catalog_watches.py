@@ -9,8 +9,8 @@ from functools import partial
 from trizone.autoadmin.catalog_sender import CatalogSender
 from trizone.autoadmin.consensus.member import NotLeader
 from trizone.autoadmin.executor import Control
+from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels, caller_name
-from trizone.autoadmin.strangers import Strangers
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import admin_pb2
@@ -19,10 +19,10 @@ from trizone.cluster.wire import admin_pb2
 class CatalogWatches:
     """Keeps the latest request of each open watch in `levels.watchers`."""
 
-    def __init__(self, control: Control, levels: Levels, strangers: Strangers, tasks: Tasks) -> None:
+    def __init__(self, control: Control, levels: Levels, foreign_peers: ForeignPeers, tasks: Tasks) -> None:
         self._control = control
         self._levels = levels
-        self._strangers = strangers
+        self._foreign_peers = foreign_peers
         self._tasks = tasks
 
     async def serve(self, stream: Stream) -> None:
@@ -32,7 +32,7 @@ class CatalogWatches:
         try:
             while (message := await stream.receive()) is not None:
                 request = admin_pb2.WatchRequest.FromString(message)
-                if self._strangers.refuse(request.cluster_id, f"watcher {request.router.name}"):
+                if self._foreign_peers.refuse(request.cluster_id, f"watcher {request.router.name}"):
                     return
                 self._levels.watchers[stream] = request
                 if sender is None:

@@ -32,7 +32,7 @@ from trizone.dynamo.errors import ApiError
 REPAIR_SECONDS = 0.5
 """Minimum interval between repair plans. Planning scans every partition and is not urgent."""
 
-CALM_SECONDS, CALM_SECONDS_WITH_SILENCE = 10.0, 2.0
+IDLE_INTERVAL_S, SILENT_NODE_INTERVAL_S = 10.0, 2.0
 """Planning intervals while no report brings changes. Silent nodes must still time out."""
 
 REPAIR_PAUSES = 10
@@ -318,7 +318,7 @@ class Control:
             began = self.now()
         self._repairs_due = began + max(REPAIR_SECONDS, REPAIR_PAUSES * spent)
         is_heard = self.view.live(began) >= self.topology.nodes.keys()
-        self._look_by = began + (CALM_SECONDS if is_heard else CALM_SECONDS_WITH_SILENCE)
+        self._look_by = began + (IDLE_INTERVAL_S if is_heard else SILENT_NODE_INTERVAL_S)
         return None if action is None else perform(action, self._catalog)
 
 

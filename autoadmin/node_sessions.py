@@ -10,10 +10,10 @@ from trizone.autoadmin.adoption import Adoption
 from trizone.autoadmin.catalog.changes import with_node
 from trizone.autoadmin.catalog_sender import CatalogSender
 from trizone.autoadmin.executor import Control
+from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_witness import NodeWitness
 from trizone.autoadmin.splits.service import SplitControl
-from trizone.autoadmin.strangers import Strangers
 from trizone.cluster.catalog.convert import node_from_wire
 from trizone.cluster.clients.admin import RESUME_SECONDS
 from trizone.cluster.net.transport import Stream, TransportError
@@ -34,7 +34,7 @@ class NodeSessions:
         control: Control,
         adoption: Adoption,
         levels: Levels,
-        strangers: Strangers,
+        foreign_peers: ForeignPeers,
         splits: SplitControl,
         tasks: Tasks,
         witness: NodeWitness,
@@ -43,7 +43,7 @@ class NodeSessions:
         self._control = control
         self._adoption = adoption
         self._levels = levels
-        self._strangers = strangers
+        self._foreign_peers = foreign_peers
         self._splits = splits
         self._tasks = tasks
         self._sessions: dict[int, Stream] = {}  # by node
@@ -60,7 +60,7 @@ class NodeSessions:
         if not self._control.serving:
             return
         first = node_pb2.Report.FromString(message)
-        if self._strangers.refuse(first.cluster_id, f"storage node {first.node.name} at {first.node.address}"):
+        if self._foreign_peers.refuse(first.cluster_id, f"storage node {first.node.name} at {first.node.address}"):
             return
         if first.unchanged or first.partial:
             return  # the full report was lost; the next session sends it again

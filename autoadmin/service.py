@@ -26,6 +26,7 @@ from trizone.autoadmin.consensus.member import AdminMember, LeadershipLost, NotL
 from trizone.autoadmin.consensus.peers import METHOD as MEMBER_METHOD
 from trizone.autoadmin.consensus.state import StateStore
 from trizone.autoadmin.executor import Control, Make
+from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.node_sessions import NodeSessions
@@ -34,7 +35,6 @@ from trizone.autoadmin.periodic import capacity_tasks, run_periodically
 from trizone.autoadmin.plans.situation import Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.splits.service import SplitControl
-from trizone.autoadmin.strangers import Strangers
 from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
@@ -101,13 +101,13 @@ class AutoAdmin:
         self._periodic.append(self._tables.drop_remains)
         self._users = Users(self._control, self._adoption, settings.cluster_id)
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
-        self._strangers = strangers = Strangers(settings.cluster_id)
+        self._foreign_peers = foreign_peers = ForeignPeers(settings.cluster_id)
         tasks = self._member.tasks
         self.node_witness = NodeWitness(self._control, self._member)
         self._sessions = NodeSessions(
-            self._control, self._adoption, self._levels, strangers, self.splits, tasks, self.node_witness
+            self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_witness
         )
-        self._watches = CatalogWatches(self._control, self._levels, strangers, tasks)
+        self._watches = CatalogWatches(self._control, self._levels, foreign_peers, tasks)
         self._streams: dict[Stream, None] = {}
         self._decided = asyncio.Event()
         self._control.listen(self._decided.set)
@@ -286,7 +286,7 @@ class AutoAdmin:
 
     async def _refresh(self, message: bytes) -> bytes:
         request = admin_pb2.WatchRequest.FromString(message)
-        if self._strangers.refuse(request.cluster_id, "a caller of Admin/Refresh"):
+        if self._foreign_peers.refuse(request.cluster_id, "a caller of Admin/Refresh"):
             return common_pb2.CatalogUpdate(cluster_id=self._settings.cluster_id).SerializeToString()
         if not await self._leads() or not self._member.may_read:
             return self._elsewhere().SerializeToString()
@@ -295,7 +295,7 @@ class AutoAdmin:
 
     async def _status(self, message: bytes) -> bytes:
         request = admin_pb2.StatusRequest.FromString(message)
-        if self._strangers.refuse(request.cluster_id, "a caller of Admin/Status"):
+        if self._foreign_peers.refuse(request.cluster_id, "a caller of Admin/Status"):
             return admin_pb2.StatusReply().SerializeToString()
         live = self._control.live()
         return admin_pb2.StatusReply(

@@ -30,7 +30,7 @@ CONNECTIONS = 32
 FILL_CONNECTIONS = 16
 PROBE_EVERY = 20
 """Writes per probe."""
-LOOK_S = 0.002
+POLL_INTERVAL_S = 0.002
 MARKERS = 64
 """Items written last, spread over the table. Their arrival shows that all earlier ones have arrived."""
 DEADLINE_S = 600.0
@@ -165,7 +165,7 @@ async def steady(first: RunningRegion, second: RunningRegion, rate: float, secon
         async def seen() -> bool:
             return bool((await connection.call(operation, {"TableName": TABLE, **body})).get(member))
 
-        await _until("a probe arrives", seen, LOOK_S)
+        await _until("a probe arrives", seen, POLL_INTERVAL_S)
         kind.append(time.perf_counter() - acknowledged)
 
     def probe(number: int) -> None:

@@ -4,14 +4,14 @@ import os
 import socket
 import sys
 
-ANSWER_SECONDS = 2.0
+TIMEOUT_S = 2.0
 
 
 def ready(address: str) -> bool:
     """Whether GET /readyz on this port of this machine is answered with status 200."""
     port = int(address.rpartition(":")[2])
     try:
-        with socket.create_connection(("127.0.0.1", port), ANSWER_SECONDS) as connection:
+        with socket.create_connection(("127.0.0.1", port), TIMEOUT_S) as connection:
             connection.sendall(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n")
             return connection.recv(64).split(b" ")[1:2] == [b"200"]
     except OSError:

@@ -13,7 +13,7 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import common_pb2, node_pb2, storage_pb2
 from trizone.storagenode.reports import Reports
 from trizone.storagenode.requests import RouterConnection
-from trizone.storagenode.serving.dispatch import Dispatcher, refuse_stranger
+from trizone.storagenode.serving.dispatch import Dispatcher, refuse_foreign_router
 from trizone.storagenode.serving.load import ServingLoad
 
 
@@ -63,6 +63,6 @@ class Endpoints:
 
     def _take_requests(self, batch: storage_pb2.RequestBatch, size: int, connection: RouterConnection) -> None:
         if batch.cluster_id != self._settings.cluster_id:
-            refuse_stranger(batch, connection)
+            refuse_foreign_router(batch, connection)
             return
         self._dispatcher.dispatch(batch, size, connection)

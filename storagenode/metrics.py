@@ -8,11 +8,11 @@ from collections.abc import Iterable
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from trizone.cluster.troubles import Trouble
+from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.storagenode.feeds.propagation import IndexLag
 from trizone.storagenode.node import StorageNode
 from trizone.storagenode.replica_metrics import replica_metrics, table_metrics
-from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replica_reports import problem_of
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -83,7 +83,7 @@ class StorageNodeMetrics(Collector):
             "Of those, the ones that nothing was found to repair with.",
             sum(hosted.health.state is HealthState.STRANDED for hosted in replicas),
         )
-        yield _troubles(replicas)
+        yield _problem_counts(replicas)
         yield _counter("scrub_rows_checked", "Rows that the scrub looked at.", scrub.rows_checked)
         yield _counter("scrub_log_checked_bytes", "Bytes of the log that the scrub looked at.", scrub.log_bytes_checked)
         yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.damaged_segments.count)
@@ -143,13 +143,13 @@ def _index_metrics(lags: list[IndexLag]) -> Iterable[Metric]:
     return seconds, rows
 
 
-def _troubles(replicas: Iterable[HostedReplica]) -> Metric:
+def _problem_counts(replicas: Iterable[HostedReplica]) -> Metric:
     family = GaugeMetricFamily(
         "trizone_storagenode_replicas_not_working", "Replicas that do not work, by their state.", labels=("state",)
     )
-    counts = Counter(map(trouble_of, replicas))
-    for trouble in Trouble:
-        family.add_metric((trouble.value,), counts[trouble])
+    counts = Counter(map(problem_of, replicas))
+    for problem in ReplicaProblem:
+        family.add_metric((problem.value,), counts[problem])
     return family
 
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from trizone.cluster.catalog.convert import split_to_wire
 from trizone.cluster.catalog.jobs import index_job_id
 from trizone.cluster.catalog.record_map import changed
+from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.troubles import Trouble
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replication.lease import NEVER
@@ -25,20 +25,20 @@ SCAN_SECONDS = 0.9
 """The scan interval with more replicas: just under the default report interval."""
 
 
-def trouble_of(hosted: HostedReplica) -> Trouble | None:
+def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """The first reason for which the replica does not work."""
     replica, state = hosted.replica, hosted.health.state
-    troubles = {
-        Trouble.STRANDED: state is HealthState.STRANDED,
-        Trouble.REPAIRING: state is HealthState.REPAIRING,
-        Trouble.WAITING: replica.doubt.seconds and not replica.leader,
-        Trouble.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
-        Trouble.EMPTY: replica.lacks_state or replica.wanted_snapshot is not None,
-        Trouble.FULL: hosted.out_of_space,
-        Trouble.LOCKED: hosted.locked,
-        Trouble.REPLAYING: state is HealthState.REPLAYING,
+    problems = {
+        ReplicaProblem.STRANDED: state is HealthState.STRANDED,
+        ReplicaProblem.REPAIRING: state is HealthState.REPAIRING,
+        ReplicaProblem.WAITING: replica.doubt.seconds and not replica.leader,
+        ReplicaProblem.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
+        ReplicaProblem.EMPTY: replica.lacks_state or replica.wanted_snapshot is not None,
+        ReplicaProblem.FULL: hosted.out_of_space,
+        ReplicaProblem.LOCKED: hosted.locked,
+        ReplicaProblem.REPLAYING: state is HealthState.REPLAYING,
     }
-    return next((trouble for trouble, applies in troubles.items() if applies), None)
+    return next((problem for problem, applies in problems.items() if applies), None)
 
 
 def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[bytes, bytes]) -> node_pb2.ReplicaReport:
@@ -69,8 +69,8 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         log_only=replica.log_only,
         locked=hosted.locked,
         split=_split_report(hosted),
-        trouble=trouble_of(hosted),
-        trouble_detail="; ".join(filter(None, (hosted.health.reason, hosted.health.obstacle))),
+        trouble=problem_of(hosted),
+        trouble_detail="; ".join(filter(None, (hosted.health.reason, hosted.health.blocking_reason))),
     )
 
 

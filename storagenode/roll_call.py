@@ -7,7 +7,7 @@ import logging
 from contextlib import suppress
 from typing import Final
 
-from trizone.cluster.clients.roll_call import CALL_SECONDS, METHOD
+from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, METHOD
 from trizone.cluster.flush_counts import Witness
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import node_pb2
@@ -77,5 +77,5 @@ async def _ask_auto_admin(parts: NodeParts, witness: Witness, address: str) -> N
 async def _call(parts: NodeParts, address: str, *, is_waiting: bool = False) -> node_pb2.RollCall:
     question = node_pb2.RollCall(cluster_id=parts.identity.cluster_id, node=parts.identity.node, is_waiting=is_waiting)
     return node_pb2.RollCall.FromString(
-        await parts.transport.call(address, METHOD, question.SerializeToString(), CALL_SECONDS)
+        await parts.transport.call(address, METHOD, question.SerializeToString(), CALL_TIMEOUT_S)
     )

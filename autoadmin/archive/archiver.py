@@ -93,7 +93,7 @@ class Archiver:
             self._problem = ""
         except (NotLeader, LeadershipLost):
             return
-        except Exception as error:  # the control plane must outlive any trouble with the archive
+        except Exception as error:  # the control plane must outlive any failure of the archive
             if not self._problem:
                 _log.error("the archive cannot be written: %s", error, exc_info=not isinstance(error, ObjectStoreError))
             self._problem = str(error)

@@ -23,7 +23,7 @@ from trizone.replication.messages import NORMAL, AppendReply, VoteReply, is_bind
 from trizone.replication.node.pacing import Lateness
 from trizone.replication.replica import Replica
 
-ASK_SECONDS = 0.2
+POLL_INTERVAL_S = 0.2
 """Polling interval while this member has no group."""
 HELLO_SECONDS = 1.0
 """How often a member that does not lead asks who the others are."""
@@ -31,7 +31,7 @@ PRESENT_SECONDS = 3.0
 """A member counts as absent after this much silence. No member is replaced while one is absent."""
 LEADERLESS_SECONDS, REPEAT_SECONDS = 5.0, 60.0
 """How long a member is leaderless before it logs the cause, and how often it repeats the message."""
-STRANGERS_MAX = 100  # foreign groups that are logged
+FOREIGN_GROUPS_MAX = 100  # foreign groups that are logged
 _GROUP_BYTES = 8
 
 _log = logging.getLogger(__name__)
@@ -44,7 +44,7 @@ class Gathering:
         self._member = member
         self._machine = machine
         self._beats_seen: dict[int, int] = {}
-        self._strange_groups: dict[str, None] = {}
+        self._foreign_groups: dict[str, None] = {}
         self._written = (0, 0.0)
         self._installers_asked = 0.0
         self._lateness = Lateness(member.timing)
@@ -116,7 +116,7 @@ class Gathering:
                 member.log.identify(self._in_group(member.record, found))
                 if await member.log.flushed():
                     break
-            await asyncio.sleep(ASK_SECONDS)
+            await asyncio.sleep(POLL_INTERVAL_S)
         _log.info("this member is of group %s now, as replica %d", found.group, member.record.replica)
         member.open(restarted=False)
 
@@ -226,8 +226,14 @@ class Gathering:
         required = self._machine.catalog.topology.required_level
         content = members_pb2.Reply(supported_level=SUPPORTED_LEVEL, required_level=required)
         group, own = member.record.group, member.record.replica
-        known = self._strange_groups
-        if frame.group and group and frame.group != group and frame.group not in known and len(known) < STRANGERS_MAX:
+        known = self._foreign_groups
+        if (
+            frame.group
+            and group
+            and frame.group != group
+            and frame.group not in known
+            and len(known) < FOREIGN_GROUPS_MAX
+        ):
             known[frame.group] = None
             _log.error(
                 "replica %d is of group %s, and this member of %s: the members were founded twice; of one group, move "

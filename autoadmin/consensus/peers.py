@@ -27,7 +27,7 @@ from trizone.replication.replica import Replica
 
 METHOD = "Member/Step"
 BATCH_BYTES = 1 << 20
-CALL_SECONDS = 2.0
+CALL_TIMEOUT_S = 2.0
 BEAT_SECONDS = 1.0
 """Timeout of a heartbeat or an identity poll. It exceeds the lease, so that no reply that could renew it is lost."""
 PAUSE_SECONDS = 0.1
@@ -173,7 +173,7 @@ class Peer:
     async def _send(self, message: Message) -> None:
         frame = self._host.frame(message.to)
         put_message(frame, message)
-        reply = await self.call(frame, CALL_SECONDS)
+        reply = await self.call(frame, CALL_TIMEOUT_S)
         answer = None if reply is None else answer_of(reply)
         if answer is not None:
             self._host.take(answer)
@@ -220,7 +220,7 @@ class Peer:
         """Send one batch. Returns whether the peer answered."""
         frame = self._host.frame(append.to)
         put_message(frame, append)
-        reply = await self.call(frame, CALL_SECONDS)
+        reply = await self.call(frame, CALL_TIMEOUT_S)
         answer = None if reply is None else answer_of(reply)
         if answer is not None:
             self._host.take(answer)

@@ -86,8 +86,8 @@ def _leader_nodes(
     return first, min(others, key=lambda node: (-int(nodes[node].cpu_spare * CPU_CLASSES), leaders[node], node))
 
 
-def with_split_progress(catalog: Catalog, view: View, now: float, patience_s: float) -> CatalogChange | None:
-    """Update the running jobs. An order is withdrawn if it is impossible, or has been blocked for `patience_s`."""
+def with_split_progress(catalog: Catalog, view: View, now: float, timeout_s: float) -> CatalogChange | None:
+    """Update the running jobs. An order is withdrawn if it is impossible, or has been blocked for `timeout_s`."""
     jobs, withdrawn = {}, []
     for job_id, job, detail in _split_jobs(catalog.topology, running=True):
         parent = catalog.topology.partition(detail.parent)
@@ -96,20 +96,20 @@ def with_split_progress(catalog: Catalog, view: View, now: float, patience_s: fl
         elif parent.split is None or parent.split.left != detail.left:
             jobs[job_id] = job.ended_as("CANCELLED", now, "An earlier order has split the partition.")
         else:
-            jobs[job_id] = _progressed(job, detail, view.leader_report(parent), now, patience_s)
+            jobs[job_id] = _progressed(job, detail, view.leader_report(parent), now, timeout_s)
             if not jobs[job_id].running:
                 withdrawn.append(replace(parent, split=None))
     return with_records(catalog, JOBS, jobs, _with_partitions(catalog, withdrawn))
 
 
 def _progressed(
-    job: Job, detail: SplitDetail, leader: node_pb2.ReplicaReport | None, now: float, patience_s: float
+    job: Job, detail: SplitDetail, leader: node_pb2.ReplicaReport | None, now: float, timeout_s: float
 ) -> Job:
     if leader is not None and (leader.split.split.left != detail.left or leader.split.sealed_at):
         return job  # the leader has not seen the order yet, or `with_seals` ends the job
     report = node_pb2.SplitReport(obstacle="The partition has no leader.") if leader is None else leader.split
     since = (detail.blocked_since or now) if report.obstacle else 0.0
-    if report.impossible or (since and now - since >= patience_s):
+    if report.impossible or (since and now - since >= timeout_s):
         return job.ended_as("FAILED", now, report.obstacle)
     if report.total:
         job = job.with_progress({str(detail.parent): PartProgress(report.done, report.total)})

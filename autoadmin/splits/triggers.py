@@ -21,7 +21,7 @@ from trizone.dynamo.keys import HASH_SIZE
 
 HOT_UTILIZATION = 0.6
 """The share of a partition's limit from which it counts as hot."""
-REFUSED_SHARE, REFUSED_PATIENCE = 0.01, 1 / 6
+REFUSED_SHARE, REFUSED_INTERVAL_SHARE = 0.01, 1 / 6
 """A hot partition that refuses this share of its units waits only for this share of `split_interval`."""
 SPARE_CPU_MIN = 0.25
 NODE_SHARE_MIN = 0.3
@@ -92,8 +92,8 @@ class SplitTriggers:
         for partition, cause in _hot_partitions(situation, rates, self._settings.split_cpu_busy):
             since, rate = self._hot.get(partition.id, (now, now))[0], rates[partition.id]
             self._hot[partition.id] = since, now
-            patience = REFUSED_PATIENCE if rate.refused > REFUSED_SHARE * (rate.read + rate.write) else 1
-            due = now - since >= patience * self._settings.split_interval and partition.parent not in self._ordered_at
+            share = REFUSED_INTERVAL_SHARE if rate.refused > REFUSED_SHARE * (rate.read + rate.write) else 1
+            due = now - since >= share * self._settings.split_interval and partition.parent not in self._ordered_at
             if due and (cut := self._cut(topology, partition, loads.of(partition.id, now))):
                 wanted.append(WantedSplit(partition, cause, cut))
         return sorted(wanted, key=lambda each: -rates[each.partition.id].traffic)

@@ -10,7 +10,7 @@ from urllib.request import Request, urlopen
 
 from bench.harness.requests import AUTHORIZATION, DATE, create_table
 
-ANSWER_SECONDS = 60.0
+TIMEOUT_S = 60.0
 CREATE_SECONDS = 30.0
 
 
@@ -22,7 +22,7 @@ def call_raw(endpoint: str, operation: str, body: dict[str, Any]) -> bytes:
         "Authorization": AUTHORIZATION,
         "X-Amz-Date": DATE,
     }
-    with urlopen(Request(endpoint, json.dumps(body).encode(), headers), timeout=ANSWER_SECONDS) as answer:
+    with urlopen(Request(endpoint, json.dumps(body).encode(), headers), timeout=TIMEOUT_S) as answer:
         content: bytes = answer.read()
     return content
 

@@ -33,7 +33,7 @@ from trizone.router.admin.split_keys import cut_at
 
 PATH: Final = "/trizone/commands/"
 """A router takes a command's JSON with PUT, at this path and the name of its class."""
-ANSWER_S: Final = 10.0
+TIMEOUT_S: Final = 10.0
 POLL_S: Final = 0.05
 ATTEMPTS_MAX: Final = 20
 IN_DOUBT: Final = "Auto-admin's leader changed during this command. Check whether it took effect before you repeat it."
@@ -53,7 +53,7 @@ class AdminConnection:
     async def call(self, method: str, request: Message, kind: type[Reply], consequence: str = "") -> Reply:
         """The leader's reply. `consequence` ends the error's sentence if there is no leader."""
         try:
-            return await self.client.call(method, request, kind, ANSWER_S, repeat_in_doubt=False)
+            return await self.client.call(method, request, kind, TIMEOUT_S, repeat_in_doubt=False)
         except InDoubtError:
             raise unavailable(IN_DOUBT) from None
         except NoLeaderError:

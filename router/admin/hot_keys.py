@@ -20,7 +20,7 @@ from trizone.router.http.messages import HttpRequest
 from trizone.router.reads.pages import is_segment_start
 from trizone.router.reads.range_reader import first_partition
 
-ANSWER_SECONDS = 5.0
+TIMEOUT_S = 5.0
 
 
 class HotKeyReader:
@@ -45,7 +45,7 @@ class HotKeyReader:
     async def _hot_keys(self, table: Table) -> HotKeys:
         request = admission_pb2.HotKeysRequest(cluster_id=self._executor.topology.cluster_id, table=table.id)
         try:
-            reply = await self._admin.call("Admin/HotKeys", request, admission_pb2.HotKeysReply, ANSWER_SECONDS)
+            reply = await self._admin.call("Admin/HotKeys", request, admission_pb2.HotKeysReply, TIMEOUT_S)
         except NoLeaderError:
             raise unavailable("Auto-admin, which tracks hot keys, does not answer") from None
         return HotKeys(

@@ -9,11 +9,11 @@ from typing import Any
 import msgspec
 
 from trizone.cluster.clients.survey import (
-    ANSWER_S,
     PATH,
-    QUICK_ANSWER_S,
     QUICK_PATH,
+    QUICK_TIMEOUT_S,
     REGIONS_PATH,
+    TIMEOUT_S,
     ReplicatorSurvey,
     Survey,
     survey_replicators,
@@ -29,14 +29,16 @@ from trizone.router.http.messages import HttpRequest
 def status_routes(settings: RouterSettings, transport: Transport, catalog: RouterCatalog) -> list[AdminRoute]:
     """One route for each page."""
 
-    async def cluster(answer_s: float = ANSWER_S) -> Survey:
+    async def cluster(timeout_s: float = TIMEOUT_S) -> Survey:
         nodes = {node.address for node in catalog.topology.nodes.values()}
-        return await take_survey(transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, answer_s)
+        return await take_survey(
+            transport, settings.cluster_id, settings.region, settings.auto_admins, nodes, timeout_s
+        )
 
     async def regions() -> ReplicatorSurvey:
         return await survey_replicators(transport, settings.cluster_id, settings.region, settings.replicators)
 
-    surveys = {PATH: _Page(cluster), QUICK_PATH: _Page(lambda: cluster(QUICK_ANSWER_S)), REGIONS_PATH: _Page(regions)}
+    surveys = {PATH: _Page(cluster), QUICK_PATH: _Page(lambda: cluster(QUICK_TIMEOUT_S)), REGIONS_PATH: _Page(regions)}
     return [AdminRoute(path, page.body) for path, page in surveys.items()]
 
 

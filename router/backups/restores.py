@@ -88,7 +88,7 @@ def _table_id(context: RequestContext) -> str:
 
 
 async def _check_key(folder: TableFolder, source: ArchivedPeriod) -> None:
-    """Refuse a source whose key cannot be used. Other trouble with the archive is for the job to wait out or report."""
+    """Refuse a source whose key cannot be used. Other errors of the archive are for the job to wait out or report."""
     try:
         async with asyncio.timeout(KEY_CHECK_S):
             keys = (await folder.contents(source)).keys

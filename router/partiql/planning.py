@@ -159,9 +159,9 @@ def _check_overlap(branches: Sequence[Branch], keys: KeySchema) -> None:
 def _ordered(
     reading: ReadPlan, order: Sequence[OrderKey], values: Sequence[AttributeValue], keys: KeySchema
 ) -> ReadPlan:
-    stranger = next((key.attribute for key in order if key.attribute not in keys.attributes), None)
-    if stranger is not None:
-        raise validation(f"Variable reference {stranger} in ORDER BY clause must be part of the primary key")
+    non_key = next((key.attribute for key in order if key.attribute not in keys.attributes), None)
+    if non_key is not None:
+        raise validation(f"Variable reference {non_key} in ORDER BY clause must be part of the primary key")
     if not reading.ranges:
         raise validation(
             "Must have at least one non-optional hash key condition in WHERE clause when using ORDER BY clause."

@@ -87,9 +87,9 @@ class StackCalls:
                     if not (error.type in _GONE_TYPES and ("Delete" in name or "Deregister" in name)):
                         raise
 
-        await self.patiently(attempt)
+        await self.with_retries(attempt)
 
-    async def patiently(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+    async def with_retries(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
         """Repeat the attempt with the newest catalog while its failure may pass."""
         clock, pause_s = self.context.clock, PAUSE_MIN_S
         began = answered = clock.boottime()

@@ -68,7 +68,7 @@ class StackOperation:
         stack.updated = self._clock.wall()
         self.report(status, "User Initiated")
         # A save of unknown outcome is repeated: it may have taken the stack, which nobody would then work on.
-        if not await self.calls.patiently(partial(self._store.save, stack)):
+        if not await self.calls.with_retries(partial(self._store.save, stack)):
             return False
         began = self._clock.boottime()
         await asyncio.wait([background.essential(self._run(work))], timeout=STACK_HOLD_S)
@@ -82,7 +82,7 @@ class StackOperation:
     async def save(self) -> None:
         """Store the stack, which also proves that the operation is still this router's."""
         async with self._saving:
-            if not await self.calls.patiently(partial(self._store.save, self.stack)):
+            if not await self.calls.with_retries(partial(self._store.save, self.stack)):
                 raise _TakenOverError
 
     async def attempt(self, resource: StackResource, verb: str, work: Awaitable[object]) -> None:
@@ -110,7 +110,7 @@ class StackOperation:
         if (table := own_table(resource, site)) is not None and table.deletion_protection and not is_own_work:
             raise PropertyError(PROTECTED)
         for loss in self._guard.covered(losses_by_deletion(resource, site)):
-            has_items = await self.calls.patiently(partial(self.calls.has_items, loss))
+            has_items = await self.calls.with_retries(partial(self.calls.has_items, loss))
             if has_items or (has_items is None and not is_own_work):
                 raise ItemsKeptError(loss, has_items)
         if not is_own_work and (regions := await self.replicas(resource).protected()):
@@ -125,7 +125,7 @@ class StackOperation:
             await self.save()
 
         async def delete() -> None:
-            await self.calls.patiently(self.calls.confirm)
+            await self.calls.with_retries(self.calls.confirm)
             await self.check_deletable(resource, is_own_work=is_own_work)
             steps = list(PROVIDERS[resource.type].deletion(resource))
             if is_own_work and resource.type in TABLE_TYPES:
@@ -172,7 +172,7 @@ class StackOperation:
         """Delete nothing unless every table may go. `is_forced` retains the resources that cannot."""
         doomed = [(each, retains or each.logical_id in retained) for each, retains in obsolete(self.stack)]
         failed = []
-        await self.calls.patiently(self.calls.confirm)
+        await self.calls.with_retries(self.calls.confirm)
         for resource in () if is_forced else (each for each, retains in doomed if not retains):
             try:
                 await self.attempt(resource, "DELETE", self.check_deletable(resource))
@@ -199,7 +199,7 @@ class StackOperation:
             await work()
             await stop(renewing)
             if self.stack.status == "DELETE_COMPLETE":
-                await self.calls.patiently(partial(self._store.retire, self.stack))
+                await self.calls.with_retries(partial(self._store.retire, self.stack))
             else:
                 await self.save()
         except _TakenOverError:

@@ -41,7 +41,7 @@ class OtherReplicas:
             wanted, is_created = resource.definition["Replicas"][region], resource.is_created and all(earlier)
             replica = replace(resource, definition=wanted, earlier=earlier, is_created=is_created)
             if replica.touches(_own_settings):
-                await self._calls.patiently(partial(self._converge, replica, region, _STEPS))
+                await self._calls.with_retries(partial(self._converge, replica, region, _STEPS))
 
     async def unprotect(self, kept: Iterable[str] = ()) -> None:
         """Let a rollback delete the replicas that its own operation has made."""
@@ -49,7 +49,7 @@ class OtherReplicas:
         bare = replace(self._resource, definition={}, is_created=False)
         for region in self._present(sorted(wanted.keys() - set(kept))):
             if wanted[region].get("DeletionProtectionEnabled"):
-                await self._calls.patiently(partial(self._converge, bare, region, [requests.protection]))
+                await self._calls.with_retries(partial(self._converge, bare, region, [requests.protection]))
 
     async def protected(self) -> list[str]:
         """The regions in which deleting the resource would meet a protected replica."""

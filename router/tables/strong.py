@@ -76,10 +76,10 @@ def with_regions(table: Table, body: Mapping[str, Any], context: RequestContext)
     removed, witnesses = regions_in(body, "ReplicaUpdates", "Delete"), regions_in(body, WITNESSES, "Delete")
     if table.journal is not None and regions_in(body, "ReplicaUpdates", "Create"):
         raise validation(f"Cannot add replicas to a global table with strong {MODE}")
-    if strangers := [each for each in witnesses if table.journal is None or each != table.journal.witness]:
+    if unknown := [each for each in witnesses if table.journal is None or each != table.journal.witness]:
         raise validation(
             "Update global table operation failed because one or more witnesses were not part of the global table. "
-            f"Please retry the request without these witnesses: [{', '.join(strangers)}]."
+            f"Please retry the request without these witnesses: [{', '.join(unknown)}]."
         )
     if table.journal is not None and (removed or witnesses):
         return _dissolved(table, table.journal, removed, witnesses, now)
@@ -128,8 +128,8 @@ def _founded(table: Table, body: Mapping[str, Any], context: RequestContext) -> 
 def _dissolved(table: Table, journal: Journal, removed: list[str], witnesses: list[str], now: float) -> Table:
     """The rule that protects a new replica's source for a day does not apply: no replica needs filling."""
     wanted = set(journal.regions) - {table.region, journal.witness}
-    if strangers := [each for each in removed if each not in wanted]:
-        raise replicas.replica_not_found(table, strangers[0])
+    if unknown := [each for each in removed if each not in wanted]:
+        raise replicas.replica_not_found(table, unknown[0])
     if journal.witness and not witnesses:
         raise validation("Update table delete operation does not include all witnesses.")
     if set(removed) != wanted:

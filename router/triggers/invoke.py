@@ -14,7 +14,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 from trizone.router.triggers.endpoint import ServiceEndpoint
 
-CALL_S: Final = 900.0
+CALL_TIMEOUT_S: Final = 900.0
 """The longest timeout that a function can have on Lambda."""
 ERROR_BYTES_MAX: Final = 1 << 20
 TEXT_LENGTH_MAX: Final = 500
@@ -34,7 +34,7 @@ class InvokeSink:
         """As `Sink.deliver`."""
         path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
         try:
-            return judge(await self._endpoint.post(path, _HEADERS, batch.event(), self._clock.wall(), CALL_S))
+            return judge(await self._endpoint.post(path, _HEADERS, batch.event(), self._clock.wall(), CALL_TIMEOUT_S))
         except HttpError as error:
             # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
             return Raised(str(error)) if error.past_limit else NotCalled(str(error))

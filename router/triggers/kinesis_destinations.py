@@ -33,7 +33,7 @@ CREATING_S: Final = 2.0
 """How long a Kinesis stream that is being created is waited for."""
 DRAIN_S: Final = 8.0
 """How long earlier changes may take to leave before a destination ends. It covers the takeover of a lease."""
-LOOK_S: Final = 0.05
+POLL_INTERVAL_S: Final = 0.05
 PROGRESS_S: Final = 2.0
 UNATTENDED_S: Final = 30.0
 
@@ -52,7 +52,7 @@ async def enable(name: str, arn: str, precision: Precision, context: RequestCont
     if not context.catalog.topology.enabled(Feature.TRIGGERS):
         raise validation("This operation is available once all processes of the cluster have been upgraded")
     added, label = KinesisDestination(arn, "ACTIVE", precision), new_label(table, context.random.bytes(8))
-    if reason := await _obstacle(arn, context):
+    if reason := await _blocking_reason(arn, context):
         added = replace(added, status="ENABLE_FAILED", description=reason)
     else:
         await ProgressTable(context, label).create({})
@@ -119,7 +119,7 @@ async def drain(table: Table, context: RequestContext) -> bool:
             while (progress := await host.load()) is not None:
                 if not await first_waiting(host, progress, listing):
                     return True
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
     _log.warning("the Kinesis destination of table %s ends with changes that were not delivered", table.name)
     return False
 
@@ -153,7 +153,7 @@ async def _problems(stream: TableStream, context: RequestContext) -> str:
     return ". ".join(problems)
 
 
-async def _obstacle(arn: str, context: RequestContext) -> str:
+async def _blocking_reason(arn: str, context: RequestContext) -> str:
     """Why the stream cannot be a destination; "" if it can."""
     if context.settings is None or not context.settings.kinesis_endpoint:
         return "Trizone has no Kinesis server to deliver to; name one in the setting kinesis_endpoint"
@@ -166,7 +166,7 @@ async def _obstacle(arn: str, context: RequestContext) -> str:
         try:
             status = await client.status(stream_name(arn))
             while status == "CREATING" and context.clock.boottime() < until:
-                await asyncio.sleep(4 * LOOK_S)
+                await asyncio.sleep(4 * POLL_INTERVAL_S)
                 status = await client.status(stream_name(arn))
         except KinesisError as error:
             is_hidden = error.code in ("ResourceNotFoundException", "AccessDeniedException")

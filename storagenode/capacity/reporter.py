@@ -22,7 +22,7 @@ BUDGET_SECONDS: Final = 0.5
 URGENT_SECONDS: Final = 0.02
 """The shortest pause between two requests for budgets."""
 LOAD_SECONDS: Final = 2.0
-CALL_SECONDS: Final = 1.0
+CALL_TIMEOUT_S: Final = 1.0
 REPORT_SAMPLES: Final = 256
 """The partitions of one report share about this many keys of each kind."""
 REPORT_ENTRIES: Final = 256
@@ -97,6 +97,6 @@ class UsageReporter:
             return kind()
         report.cluster_id, report.node = topology.cluster_id, self._node
         try:
-            return await self._admin.call("Admin/Usage", report, kind, CALL_SECONDS, await_election=False)
+            return await self._admin.call("Admin/Usage", report, kind, CALL_TIMEOUT_S, await_election=False)
         except NoLeaderError:
             return kind()

@@ -22,7 +22,7 @@ from trizone.storagenode.state.commands.regions import encode_cut_off
 HOLD_SECONDS: Final = 3.0
 """Another replicator may take over a region's reads once the current one has been silent this long."""
 WAIT_MS_MAX: Final = 1_000
-"""How long a request waits for a change. Replicators are more patient with silent nodes than routers are."""
+"""How long a request waits for a change. Replicators wait longer for silent nodes than routers do."""
 
 _log = logging.getLogger(__name__)
 

@@ -189,9 +189,9 @@ class ElectionTimers:
 
     def _in_doubt(self, now: float) -> bool:
         """Whether more leaders may lack their majority than `_unfollowed` names."""
-        patience = self._timing.election_min / 2
+        timeout_s = self._timing.election_min / 2
         return any(
-            beats.silent(now, patience) or len(beats.refused) > PARTITIONS_PER_TURN
+            beats.silent(now, timeout_s) or len(beats.refused) > PARTITIONS_PER_TURN
             for beats in self._peers.leads.values()
         )
 

@@ -51,12 +51,12 @@ _WHOLE: Final = HealthState.WHOLE
 
 
 class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`reason` describes the first fault, and `obstacle` what the repair waits for."""
+    """`reason` describes the first fault, and `blocking_reason` what the repair waits for."""
 
     state: HealthState = HealthState.WHOLE
     faults: frozenset[Damage] = frozenset()
     reason: str = ""
-    obstacle: str = ""
+    blocking_reason: str = ""
     covers: int = 0
     """The position that a peer's snapshot must cover, because the local log is damaged there."""
     replay_to: tuple[int, int] = (0, 0)
@@ -107,7 +107,7 @@ class Found(NamedTuple):
 class Blocked(NamedTuple):
     """An attempt at a repair must be repeated later."""
 
-    obstacle: str
+    blocking_reason: str
 
 
 class NoSource(NamedTuple):
@@ -142,10 +142,10 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
                 reason=health.reason or reason,
                 covers=max(health.covers, covers),
             )
-        case Blocked(obstacle) if health.is_damaged:
-            return replace(health, obstacle=obstacle)
+        case Blocked(blocking_reason) if health.is_damaged:
+            return replace(health, blocking_reason=blocking_reason)
         case NoSource() if health.is_damaged:
-            return replace(health, state=HealthState.STRANDED, obstacle="")
+            return replace(health, state=HealthState.STRANDED, blocking_reason="")
         case Rebuilt(epoch, position) if health.is_damaged:
             return ReplicaHealth(HealthState.REPLAYING, replay_to=max(health.replay_to, (epoch, position)))
         case Reached(epoch, position) if (

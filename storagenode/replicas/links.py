@@ -32,9 +32,9 @@ PARTITIONS_PER_TURN = 256
 RECONNECT_SECONDS = 0.1
 SILENT_SECONDS = 2.0
 """Reconnect to a peer that is silent for this long. A network failure can drop a stream without an error."""
-UNANSWERED_SECONDS = 3.0
+REPLY_TIMEOUT_S = 3.0
 """Reconnect a lane whose batch is unanswered for this long, even if the other lane works, or it stays blocked."""
-LARGE_UNANSWERED_SECONDS_MAX = 24.0
+LARGE_REPLY_TIMEOUT_MAX_S = 24.0
 """A large batch may be slow and not lost. Its time doubles up to this, or it would be sent again forever."""
 
 
@@ -91,7 +91,7 @@ class AppendLane:
         self._sequence = 0
         self._in_flight = False
         self._sent_at = 0.0
-        self._large_seconds = UNANSWERED_SECONDS  # the time that a large batch gets
+        self._large_seconds = REPLY_TIMEOUT_S  # the time that a large batch gets
         self.round_trip = 0.0
         self._collecting = False
         self._carried: dict[int, tuple[int, int]] = {}
@@ -157,7 +157,7 @@ class AppendLane:
 
     def look_after(self, now: float) -> None:
         """Reconnect if the batch in flight has timed out."""
-        seconds = self._large_seconds if self.bytes_in_flight >= LARGE_BYTES else UNANSWERED_SECONDS
+        seconds = self._large_seconds if self.bytes_in_flight >= LARGE_BYTES else REPLY_TIMEOUT_S
         if self._in_flight and self.is_open and now - self._sent_at > seconds:
             self._sent_at = now
             self._allow_twice(seconds)
@@ -166,7 +166,7 @@ class AppendLane:
     def _allow_twice(self, seconds: float) -> None:
         """If the batch in flight is large, the next large one gets twice its time."""
         if self.bytes_in_flight >= LARGE_BYTES:
-            self._large_seconds = min(max(2 * seconds, UNANSWERED_SECONDS), LARGE_UNANSWERED_SECONDS_MAX)
+            self._large_seconds = min(max(2 * seconds, REPLY_TIMEOUT_S), LARGE_REPLY_TIMEOUT_MAX_S)
 
     def reset(self) -> None:
         """Reconnect."""

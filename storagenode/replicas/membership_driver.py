@@ -17,17 +17,17 @@ from trizone.storagenode.replicas.membership_steps import CatchUpStatus, Transfe
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.state.locked import committed_seal
 
-LOOK_SECONDS: Final = 0.1
-CALM_SECONDS: Final = 5.0
+CHECK_INTERVAL_S: Final = 0.1
+IDLE_CHECK_INTERVAL_S: Final = 5.0
 """The check interval while there is no work, no catalog change and no new leader."""
-ANSWERS_SECONDS: Final = 1.0
+RESPONSE_TIMEOUT_S: Final = 1.0
 """A node counts as responsive if it answered a beat within this time."""
-HAND_OVERS_SECONDS: Final = 3.0
+HAND_OVER_INTERVAL_S: Final = 3.0
 """Minimum interval between hand-over attempts."""
-ASK_SECONDS: Final = 0.5
+LEARNER_POLL_INTERVAL_S: Final = 0.5
 """Minimum interval between questions to a learner that lacks its keys."""
-LOOK_PAUSES = 50
-"""The pause after a scan of many partitions, as a multiple of its duration; at most `CALM_SECONDS`."""
+PAUSE_PER_SCAN_TIME = 50
+"""The pause after a scan of many partitions, as a multiple of its duration; at most `IDLE_CHECK_INTERVAL_S`."""
 
 _log = logging.getLogger(__name__)
 
@@ -60,7 +60,7 @@ class MembershipDriver:
         """Take steps until cancelled."""
         calm_until, seen = 0.0, (0, 0, 0)
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(CHECK_INTERVAL_S)
             now, topology = self._clock.boottime(), self._topology()
             found = topology.epoch, topology.version, self._elections_won()
             if now < calm_until and seen == found:
@@ -69,9 +69,9 @@ class MembershipDriver:
             led = [hosted for hosted in self._replicas if hosted.replica.role == "leader"]
             # A list, so that every partition is checked without short-circuiting.
             settled = [self.look(hosted) for hosted in led]
-            calm_until = now + CALM_SECONDS if all(settled) else 0.0
-            if (rest := LOOK_PAUSES * (self._clock.boottime() - now) - LOOK_SECONDS) > 0:
-                await asyncio.sleep(min(rest, CALM_SECONDS))
+            calm_until = now + IDLE_CHECK_INTERVAL_S if all(settled) else 0.0
+            if (rest := PAUSE_PER_SCAN_TIME * (self._clock.boottime() - now) - CHECK_INTERVAL_S) > 0:
+                await asyncio.sleep(min(rest, IDLE_CHECK_INTERVAL_S))
 
     def look(self, hosted: HostedReplica) -> bool:
         """Take the partition's next step, if any. Returns whether no work remains."""
@@ -94,7 +94,7 @@ class MembershipDriver:
                 replica.replica,
                 replica.last_position,
                 lambda peer: replica.match_of(peer) or 0,
-                lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < ANSWERS_SECONDS,
+                lambda peer: now - self._peers.last_heard(hosted.node_of(peer)) < RESPONSE_TIMEOUT_S,
                 partial(self._lacks_state, hosted),
             ),
         )
@@ -106,7 +106,7 @@ class MembershipDriver:
                 self._ask_about_states(hosted, now)
             return settled
         if isinstance(step, TransferLeadership):
-            if now - self._handed_over_at.get(hosted.partition_id, float("-inf")) >= HAND_OVERS_SECONDS:
+            if now - self._handed_over_at.get(hosted.partition_id, float("-inf")) >= HAND_OVER_INTERVAL_S:
                 self._handed_over_at[hosted.partition_id] = now
                 self._hand_overs.to(hosted, step.replica)
             return False
@@ -126,7 +126,7 @@ class MembershipDriver:
     def _ask_about_states(self, hosted: HostedReplica, now: float) -> None:
         """While a learner that has caught up lacks its keys, send empty appends: only their answers bring news."""
         replica = hosted.replica
-        if now - self._asked_at.get(hosted.partition_id, float("-inf")) < ASK_SECONDS:
+        if now - self._asked_at.get(hosted.partition_id, float("-inf")) < LEARNER_POLL_INTERVAL_S:
             return
         members = [member.replica for member in replica.membership.members if member.replica != replica.replica]
         idle = [peer for peer in members if replica.match_of(peer) == replica.last_position]

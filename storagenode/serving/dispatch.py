@@ -145,7 +145,7 @@ class Dispatcher:
         return False
 
 
-def refuse_stranger(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
+def refuse_foreign_router(batch: storage_pb2.RequestBatch, connection: RouterConnection) -> None:
     """Refuse the requests of a router from another cluster."""
     for request in _requests(batch):
         connection.owed += request.count or 1

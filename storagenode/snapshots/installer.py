@@ -26,7 +26,7 @@ from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrup
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest
 from trizone.storagenode.storage.store import Restoration, StoreError
 
-CALL_SECONDS: Final = 5.0
+CALL_TIMEOUT_S: Final = 5.0
 AGAIN_SECONDS: Final = 0.5
 """Retry interval while the source is unreachable or has no snapshot yet."""
 KEEP_ALIVE_SECONDS: Final = 4.0
@@ -244,7 +244,7 @@ class Installer:
             chunk=chunk,
         )
         try:
-            answer = await self._transport.call(source[1], METHOD, request.SerializeToString(), CALL_SECONDS)
+            answer = await self._transport.call(source[1], METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
         except TransportError as error:
             _log.warning("a snapshot's next chunk did not come: %s", error)
             return None

@@ -14,7 +14,7 @@ from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, outgrown, pinni
 CHECK_SECONDS: Final = 0.2
 IDLE_CHECKS: Final = 25
 """While no segment is added, only one check in this many examines the replicas."""
-ASK_SECONDS: Final = 1.0
+INSTALL_POLL_INTERVAL_S: Final = 1.0
 """How often followers that needed a snapshot are asked whether they have it."""
 RETRY_SECONDS: Final = 30.0
 """Retry interval after a failed snapshot, such as on a full disk."""
@@ -134,7 +134,7 @@ class SnapshotKeeper:
 
     def _ask_installing(self) -> None:
         now = self._clock.boottime()
-        if now - self._asked_at < ASK_SECONDS:
+        if now - self._asked_at < INSTALL_POLL_INTERVAL_S:
             return
         self._asked_at = now
         for hosted in self._replicas:

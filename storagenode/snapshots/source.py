@@ -140,8 +140,8 @@ class SnapshotSource:
 
     def _close_idle(self) -> None:
         now = self._time.now()
-        patience = IDLE_FULL_SECONDS if self._trimmer.hurries() else IDLE_SECONDS
-        for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > patience]:
+        timeout_s = IDLE_FULL_SECONDS if self._trimmer.hurries() else IDLE_SECONDS
+        for partition in [p for p, sending in self._sending.items() if now - sending.asked_at > timeout_s]:
             self._close(partition)
 
     def _close(self, partition: int) -> None:

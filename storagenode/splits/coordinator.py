@@ -112,7 +112,7 @@ class SplitCoordinator:
         return None
 
     async def _prepare(self, hosted: HostedReplica, order: Split, split: Split) -> None:
-        """No member starts to copy before a poll has found no obstacle."""
+        """No member starts to copy before a poll has found nothing that blocks the split."""
         copying = False
         while self._is_due(hosted, order):
             founders = _founders(hosted, split)
@@ -121,8 +121,8 @@ class SplitCoordinator:
             if not self._is_due(hosted, order) or founders != _founders(hosted, split):
                 continue
             present = {voter: reply for voter, reply in replies.items() if reply.state != SplitReply.ABSENT}
-            obstacle = self._obstacle(hosted, present)
-            if not obstacle and all(reply.state == SplitReply.READY for reply in present.values()):
+            blocking_reason = self._blocking_reason(hosted, present)
+            if not blocking_reason and all(reply.state == SplitReply.READY for reply in present.values()):
                 replica, wall_ms = hosted.replica, int(self._clock.wall() * 1000)
                 seal = SealCommand(
                     split, hosted.keys, founders, replica.replica, hosted.next_position, replica.epoch, wall_ms
@@ -131,11 +131,11 @@ class SplitCoordinator:
                 return
             done = min((reply.copied_bytes for reply in present.values()), default=0)
             total = max(done, hosted.store.space().live)
-            _report(hosted, SplitReport(split=split_to_wire(split), done=done, total=total, obstacle=obstacle))
-            copying = not obstacle
+            _report(hosted, SplitReport(split=split_to_wire(split), done=done, total=total, obstacle=blocking_reason))
+            copying = not blocking_reason
             await asyncio.sleep(POLL_SECONDS if copying else WAIT_SECONDS)
 
-    def _obstacle(self, hosted: HostedReplica, present: Mapping[int, SplitReply]) -> str:
+    def _blocking_reason(self, hosted: HostedReplica, present: Mapping[int, SplitReply]) -> str:
         for voter, reply in present.items():
             if reply.state == SplitReply.BLOCKED:
                 place = self._topology().nodes.get(hosted.node_of(voter))

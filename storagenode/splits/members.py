@@ -13,7 +13,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.splits.children import SplitPlan
 from trizone.storagenode.splits.participants import METHOD, Participants
 
-CALL_SECONDS: Final = 2.0
+CALL_TIMEOUT_S: Final = 2.0
 """A member that answers neither a call nor a heartbeat within this time is absent."""
 
 
@@ -51,10 +51,10 @@ class MemberCalls:
     async def _call(self, request: SplitRequest) -> SplitReply:
         link = self._peers.link(request.to_node)
         now = self._clock.boottime()
-        if link is None or now - link.beats.last_answer_at > CALL_SECONDS + self._peers.lateness.stalled(now):
+        if link is None or now - link.beats.last_answer_at > CALL_TIMEOUT_S + self._peers.lateness.stalled(now):
             return SplitReply(state=SplitReply.ABSENT)
         try:
-            answer = await self._transport.call(link.address, METHOD, request.SerializeToString(), CALL_SECONDS)
+            answer = await self._transport.call(link.address, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
         except TransportError:
             return SplitReply(state=SplitReply.ABSENT)
         return SplitReply.FromString(answer)

@@ -65,8 +65,8 @@ class Participants:
             return SplitReply(state=SplitReply.ABSENT)
         if hosted.partition.split is not None:
             return self.of(hosted).status()
-        if obstacle := self._lack_of_space(hosted):
-            return SplitReply(state=SplitReply.BLOCKED, obstacle=obstacle)
+        if blocking_reason := self._lack_of_space(hosted):
+            return SplitReply(state=SplitReply.BLOCKED, obstacle=blocking_reason)
         keys = KeyRange(request.low, request.high)
         if not keys.can_cut(request.cut):
             return SplitReply(state=SplitReply.IDLE)

@@ -21,8 +21,8 @@ CHECK_SECONDS: Final = 0.25
 """The pause between looks while a replica is locked, and how long a leader waits for keys before it hands over."""
 STEP_SECONDS: Final = 0.005
 """The pause while a leader that has its keys again waits for its last entries to commit."""
-CALM_SECONDS: Final = 5.0
-ASK_SECONDS: Final = 1.0
+IDLE_INTERVAL_S: Final = 5.0
+HAND_OVER_INTERVAL_S: Final = 1.0
 """How often a locked leader asks whether its followers have the keys."""
 
 _log = logging.getLogger(__name__)
@@ -96,7 +96,7 @@ class Locking:
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
         self._left_by_fetch = {each: self._left_by_fetch[each] for each in locked if each in self._left_by_fetch}
         self._broken.intersection_update(locked)
-        pause, until = CALM_SECONDS, self._clock.boottime() + STEP_SECONDS
+        pause, until = IDLE_INTERVAL_S, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
             if not (hosted.store.keys.missing or hosted.health.hides_rows):
@@ -130,7 +130,7 @@ class Locking:
             hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
             self._broken.add(hosted)
             return CHECK_SECONDS
-        return CALM_SECONDS
+        return IDLE_INTERVAL_S
 
     def _make_way(self, hosted: HostedReplica) -> None:
         """Hand over to a replica that is not locked. Locked ones answer appends as those without a state do."""
@@ -140,9 +140,9 @@ class Locking:
             return
         if now < self._ask_at.setdefault(hosted, now + CHECK_SECONDS):
             return
-        self._ask_at[hosted] = now + ASK_SECONDS
+        self._ask_at[hosted] = now + HAND_OVER_INTERVAL_S
         behind = frozenset(heir for heir in replica.elections.heirs if replica.match_of(heir) != replica.last_position)
-        self._hand_overs.to_intact(hosted, ASK_SECONDS, behind)
+        self._hand_overs.to_intact(hosted, HAND_OVER_INTERVAL_S, behind)
 
     def _bound_deferred(self, locked: list[HostedReplica]) -> None:
         """While the node's deferred entries exceed their bound, one follower after another takes its leader's state.

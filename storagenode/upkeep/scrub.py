@@ -35,7 +35,7 @@ LOG_BYTES: Final = 1 << 20
 """Log bytes verified per slice."""
 UNDECIDED_ROUNDS: Final = 3
 """Consecutive undecided rounds before a mismatch is reported. A briefly lagging replica may yet break the tie."""
-CALL_SECONDS: Final = 5.0
+CALL_TIMEOUT_S: Final = 5.0
 BYTES_PER_SECOND_MIN: Final = 4 << 20
 """The minimum scrub rate: about 1 % of a core."""
 SHARE_OF_INTERVAL: Final = 0.5
@@ -211,7 +211,7 @@ class Scrub:
         if address is None:
             return []
         try:
-            answer = await self._transport.call(address, METHOD, question.SerializeToString(), CALL_SECONDS)
+            answer = await self._transport.call(address, METHOD, question.SerializeToString(), CALL_TIMEOUT_S)
         except TransportError:
             return []  # asked again soon
         return list(replication_pb2.SumsReply.FromString(answer).replicas)

@@ -79,11 +79,11 @@ def backfilled(cluster: RealCluster, folder: Path, program: list[str]) -> tuple[
     with ThreadPoolExecutor(CLIENTS) as pool:
         clients = [pool.submit(application, client, table, prices, each, done) for each in range(CLIENTS)]
         try:
-            for trouble in (lambda: None, split, kill_leader):
+            for failure in (lambda: None, split, kill_leader):
                 with subprocess.Popen([*command, "--write-units", "100"]) as process:
                     try:
                         advances()
-                        trouble()
+                        failure()
                         advances()
                         assert process.poll() is None
                     finally:

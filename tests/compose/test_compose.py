@@ -57,11 +57,11 @@ def client(project: Project) -> Any:
     project("up", "--detach")
     file = eventually(lambda: _admin_file(project))
     (credentials,) = tomllib.loads(file)["users"]["admin"]["keys"].items()
-    impatient = connect(ENDPOINT, credentials, attempts=1)
+    without_retries = connect(ENDPOINT, credentials, attempts=1)
     while True:
         try:
-            create(impatient)
-            impatient.put_item(TableName=TABLE, Item={"id": {"S": "first"}})
+            create(without_retries)
+            without_retries.put_item(TableName=TABLE, Item={"id": {"S": "first"}})
             break
         except (BotoCoreError, ClientError) as error:
             if time.monotonic() - begun > FIRST_WRITE_S:
@@ -119,10 +119,10 @@ def test_it_serves(client: Any, project: Project) -> None:
     assert eventually(lambda: _nodes_live(project) == 6)
 
 
-def test_strangers_stay_out(client: Any, project: Project) -> None:
-    stranger = connect(ENDPOINT, ("TRIZAAAAAAAAAAAAAAAA", "a secret of one's own"), attempts=1)
+def test_unknown_keys_are_refused(client: Any, project: Project) -> None:
+    foreign = connect(ENDPOINT, ("TRIZAAAAAAAAAAAAAAAA", "a secret of one's own"), attempts=1)
     with pytest.raises(ClientError) as refused:
-        stranger.get_item(TableName=TABLE, Key={"id": {"S": "a"}})
+        foreign.get_item(TableName=TABLE, Key={"id": {"S": "a"}})
     assert refused.value.response["Error"]["Code"] == "UnrecognizedClientException"
 
     async def calls() -> None:

@@ -32,7 +32,7 @@ from trizone.dynamo.errors import ApiError, internal, unavailable, validation
 
 DECISION_S: Final = 3.0
 """How long a router's decision is reused, and so how long a revoked permission lasts."""
-ANSWER_S: Final = 30.0
+TIMEOUT_S: Final = 30.0
 """A router gives up after 25 s."""
 CALLS_MAX: Final = IDLE_MAX
 """Concurrent calls of each route. Routes have separate queues, so that hits never wait for slow misses or writes."""
@@ -43,16 +43,18 @@ _log = logging.getLogger(__name__)
 
 
 class RouterBackend:
-    """`objection` says why the cache must not serve while routers have this `auth` mode, or returns ""."""
+    """`refusal_reason` says why the cache must not serve while routers have this `auth` mode, or returns ""."""
 
     enforces = True
     """Only a router knows, and its mode can change with a restart. So `authorize` always decides."""
 
-    def __init__(self, settings: CacheSettings, clock: Clock, objection: Callable[[str], str] = lambda _: "") -> None:
+    def __init__(
+        self, settings: CacheSettings, clock: Clock, refusal_reason: Callable[[str], str] = lambda _: ""
+    ) -> None:
         """Raises SettingsError."""
         self._http = HttpClient(settings.router_endpoint, _trusted(settings.router_authorities), ANSWER_BYTES_MAX)
         self._key = SigningKey(settings.dax_access_key_id, settings.dax_secret_access_key, settings.region)
-        self._name, self._clock, self._objection = settings.dax_cluster_name, clock, objection
+        self._name, self._clock, self._refusal_reason = settings.dax_cluster_name, clock, refusal_reason
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_MAX))
         self._open_until = self._silent_until = float("-inf")
         self._logged_outage = False
@@ -95,8 +97,8 @@ class RouterBackend:
                 raise
             _log.error("the router refuses the cache: %s", error)  # the client may be anybody, so it learns no more
             raise internal("The router refuses the cache's own user; see the cache's log.") from None
-        if objection := self._objection(decision.auth):
-            raise ApiError("AccessDeniedException", objection)
+        if refusal_reason := self._refusal_reason(decision.auth):
+            raise ApiError("AccessDeniedException", refusal_reason)
         if decision.refusal is not None:
             raise ApiError(*decision.refusal)
         if decision.auth == "off":
@@ -114,8 +116,8 @@ class RouterBackend:
                 f"{self._http.url} refuses the cache: {error.message.rstrip('. ')}. "
                 "Check region, dax_access_key_id and dax_secret_access_key."
             ) from None
-        if objection := self._objection(decision.auth):
-            raise SettingsError(objection)
+        if refusal_reason := self._refusal_reason(decision.auth):
+            raise SettingsError(refusal_reason)
 
     def close(self) -> None:
         """Close the idle connections."""
@@ -147,7 +149,7 @@ class RouterBackend:
             if self._key.access_key:
                 headers = signed_headers(self._key, self._clock.wall(), method, path, headers, body)
             try:
-                answer = await self._http.request(method, path, headers, body, ANSWER_S)
+                answer = await self._http.request(method, path, headers, body, TIMEOUT_S)
             except HttpError as error:
                 raise self._outage(str(error)) from None
         if answer.status != 200:

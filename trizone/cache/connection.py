@@ -54,7 +54,7 @@ class DaxConnection(asyncio.Protocol):
         address = (transport.get_extra_info("peername") or ("",))[0]
         secure = transport.get_extra_info("ssl_object") is not None
         self._session = DaxSession(self._cache.backend, self._cache.now, address, secure=secure)
-        if len(self._cache.connections) >= CONNECTIONS_MAX and not self._displace_stranger():
+        if len(self._cache.connections) >= CONNECTIONS_MAX and not self._displace_unauthenticated():
             self._abort()
         else:
             self._cache.connections.add(self)
@@ -88,13 +88,13 @@ class DaxConnection(asyncio.Protocol):
         self._task = None
         self.connection_lost(None)
 
-    def _displace_stranger(self) -> bool:
+    def _displace_unauthenticated(self) -> bool:
         """Close the oldest idle connection that has not authenticated, if there is one."""
         others = cast(set[DaxConnection], self._cache.connections)
-        strangers = [other for other in others if other._is_open and not other._task and other._is_stranger()]
-        if strangers:
-            min(strangers, key=lambda other: other._began)._abort()
-        return bool(strangers)
+        candidates = [other for other in others if other._is_open and not other._task and other._is_unauthenticated()]
+        if candidates:
+            min(candidates, key=lambda other: other._began)._abort()
+        return bool(candidates)
 
     def _work(self) -> None:
         try:
@@ -183,7 +183,7 @@ class DaxConnection(asyncio.Protocol):
         self._is_open = False
         self._transport.abort()
 
-    def _is_stranger(self) -> bool:
+    def _is_unauthenticated(self) -> bool:
         return not self._calls.greeted or (not self._session.is_trusted and self._cache.backend.enforces)
 
     def _settle(self) -> None:

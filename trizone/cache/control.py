@@ -25,7 +25,7 @@ GREETING: Final = b"trizone-cache-control "
 """A DAX client's first byte is another one."""
 LINE_BYTES_MAX: Final = 16 << 10
 ADVANCE_S_MAX: Final = 1e9
-ANSWER_S: Final = 45.0
+TIMEOUT_S: Final = 45.0
 
 
 class CacheCommand(msgspec.Struct):
@@ -59,7 +59,7 @@ def send_command(host: str, port: int, tls: ssl.SSLContext | None, command: Cach
     url = f"dax{'s' if tls else ''}://{host}:{port}"
     try:
         with contextlib.ExitStack() as stack:
-            connection = stack.enter_context(socket.create_connection((host, port), ANSWER_S))
+            connection = stack.enter_context(socket.create_connection((host, port), TIMEOUT_S))
             if tls is not None:
                 connection = stack.enter_context(tls.wrap_socket(connection, server_hostname=host))
             connection.sendall(GREETING + msgspec.json.encode(command) + b"\n")

@@ -50,7 +50,7 @@ class CacheService:
         """Raises SettingsError."""
         self._settings, self._in_image, self._is_exposed = settings, in_image, True
         self._tls = HttpsContext(settings.dax_certificate, settings.dax_key) if settings.dax_certificate else None
-        self._backend = backend(settings, clock, self._objection)
+        self._backend = backend(settings, clock, self._refusal_reason)
         self.cache = DaxCache(
             self._backend,
             clock.boottime,
@@ -132,7 +132,7 @@ class CacheService:
             self.cache.advance(command.seconds)
         return CacheAnswer(msgspec.to_builtins(self.cache.statistics()))
 
-    def _objection(self, auth: str) -> str:
+    def _refusal_reason(self, auth: str) -> str:
         if not self._is_exposed:
             return ""
         if auth != "enforce":

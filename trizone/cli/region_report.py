@@ -54,9 +54,9 @@ def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
         return *first, *[""] * 5, "no replicator that answered runs this journal"
     silent = journal.silent and f"no answer from {', '.join(journal.silent)}"
     waits = journal.state == "CREATING" and "needs an answer from all three regions"
-    trouble = Styled("; ".join(filter(None, (journal.trouble, silent, waits))), RED)
+    problems = Styled("; ".join(filter(None, (journal.trouble, silent, waits))), RED)
     counts = (journal.kept, journal.unapplied, journal.writes, journal.conflicts)
-    return *first, journal.leader or Styled("none", RED), *counts, trouble
+    return *first, journal.leader or Styled("none", RED), *counts, problems
 
 
 def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:

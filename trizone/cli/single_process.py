@@ -137,11 +137,11 @@ def _advance(arguments: argparse.Namespace) -> int:
 def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:
     import msgspec
 
-    from trizone.client.router_client import COMMAND_ANSWER_S
+    from trizone.client.router_client import COMMAND_TIMEOUT_S
 
     router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
     prefix = f"/key/{arguments.key}" if arguments.key else ""
-    return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_ANSWER_S)
+    return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_TIMEOUT_S)
 
 
 def _key(text: str) -> str:

@@ -14,7 +14,7 @@ from trizone.cluster.consumer.ports import WAIT_S
 from trizone.cluster.net.http_client import HttpClient, HttpError
 from trizone.dynamo.errors import unavailable
 
-ANSWER_S: Final = 3 * WAIT_S
+TIMEOUT_S: Final = 3 * WAIT_S
 
 
 class HostConnection:
@@ -31,7 +31,7 @@ class HostConnection:
         path = f"{HOST_PATH}{uuid}/{method}"
         headers = signed_headers(self._http.authority, path, self.environment, "PUT", body) if signed else {}
         try:
-            answer = await self._http.request("PUT", path, headers, body, ANSWER_S)
+            answer = await self._http.request("PUT", path, headers, body, TIMEOUT_S)
         except HttpError as error:
             raise unavailable(str(error)) from None
         if answer.status == 200:

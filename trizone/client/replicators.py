@@ -17,7 +17,7 @@ from trizone.cluster.wire.regions_pb2 import CompareReply, CompareRequest, Statu
 from trizone.errors import SetupError, UnreachableError
 from trizone.local.data_directory import DataDirectory, known_replicators
 
-ANSWER_S = 3.0
+TIMEOUT_S = 3.0
 COMPARE_S = 3_600.0
 
 
@@ -26,7 +26,7 @@ async def links(target: Path | SettingsFiles) -> dict[str, StatusReply | None]:
     found: dict[str, StatusReply | None] = {}
     for each in _replicators(target):
         try:
-            answer = await _call(each, "Regions/Status", StatusRequest(cluster_id=each.cluster_id), ANSWER_S)
+            answer = await _call(each, "Regions/Status", StatusRequest(cluster_id=each.cluster_id), TIMEOUT_S)
             found[each.region] = StatusReply.FromString(answer)
         except UnreachableError:
             found[each.region] = None

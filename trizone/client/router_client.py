@@ -32,9 +32,9 @@ from trizone.router.admin.commands import PATH as COMMANDS_PATH
 from trizone.router.admin.commands import AdminCommand
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
 
-ANSWER_S: Final = 15.0
-API_ANSWER_S: Final = 40.0
-COMMAND_ANSWER_S: Final = 120.0
+TIMEOUT_S: Final = 15.0
+API_TIMEOUT_S: Final = 40.0
+COMMAND_TIMEOUT_S: Final = 120.0
 """A command may wait for an election, for a node to start or for a partition to split."""
 RETRIES_MAX: Final = 8
 STREAM_OPERATIONS: Final = ("ListStreams", "DescribeStream", "GetShardIterator", "GetRecords")
@@ -132,7 +132,7 @@ class RouterClient:
 
     def probe(self) -> Endpoint:
         """The endpoint, with the scheme that it answers."""
-        self._request("GET", "/", b"", ANSWER_S)
+        self._request("GET", "/", b"", TIMEOUT_S)
         return self.endpoint
 
     def check_cluster(self, cluster_id: str) -> None:
@@ -152,9 +152,9 @@ class RouterClient:
         except UnicodeEncodeError:
             raise RefusedError("A name or key is not UTF-8.") from None
         kind: type[_Result] = get_type_hints(command.run)["return"]
-        return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_ANSWER_S)
+        return self.ask(kind, "PUT", COMMANDS_PATH + type(command).__name__, body, COMMAND_TIMEOUT_S)
 
-    def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_ANSWER_S) -> list[FaultStatus]:
+    def faults(self, method: str, id_: int | None = None, timeout_s: float = COMMAND_TIMEOUT_S) -> list[FaultStatus]:
         """GET or DELETE one fault or all."""
         return self.ask(list[FaultStatus], method, FAULTS_PATH + ("" if id_ is None else f"/{id_}"), b"", timeout_s)
 
@@ -164,7 +164,7 @@ class RouterClient:
             body = msgspec.json.encode(fault_from({"kind": kind, **options}))
         except UnicodeEncodeError:
             raise FaultError("The options of a fault must be valid Unicode.") from None
-        return self.ask(list[FaultStatus], "PUT", FAULTS_PATH, body, COMMAND_ANSWER_S)[0].id
+        return self.ask(list[FaultStatus], "PUT", FAULTS_PATH, body, COMMAND_TIMEOUT_S)[0].id
 
     def hot_keys(self, table: str) -> list[HotKeys]:
         """Of the table and its global indexes; empty if there is no such table."""
@@ -172,7 +172,7 @@ class RouterClient:
         return self.ask(list[HotKeys], "GET", HOT_KEYS_PATH + table) if is_name else []
 
     def ask(
-        self, kind: type[_Result], method: str, path: str, body: bytes = b"", timeout_s: float = ANSWER_S
+        self, kind: type[_Result], method: str, path: str, body: bytes = b"", timeout_s: float = TIMEOUT_S
     ) -> _Result:
         """An admin route's decoded answer."""
         try:
@@ -188,7 +188,7 @@ class RouterClient:
         try:
             connection = self._idle.pop()
         except IndexError:
-            connection = self._connection(self.endpoint, API_ANSWER_S)
+            connection = self._connection(self.endpoint, API_TIMEOUT_S)
         try:
             return self._exchange(connection, method, path, body, headers, service)
         except (OSError, http.client.HTTPException) as error:

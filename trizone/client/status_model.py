@@ -12,7 +12,7 @@ from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import merge_records
 from trizone.cluster.catalog.splits import DELETED_MARK, INTERNAL_NAME
 from trizone.cluster.clients.survey import Survey
-from trizone.cluster.troubles import REMEDIES
+from trizone.cluster.replica_problems import REMEDIES
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.keys import AFTER_ALL_KEYS
 from trizone.dynamo.table import decode_table
@@ -197,12 +197,12 @@ def _problems(
         if failure := failures.get(each.name if each.role == "storagenode" else each.address):
             yield NodeProblem(each.name, "stopped", (), "", failure)
     for report in sorted(reports, key=lambda report: report.node.name):
-        troubled = defaultdict(list)
+        by_problem = defaultdict(list)
         for replica in report.replicas:
             if replica.trouble:
-                troubled[replica.trouble, replica.trouble_detail].append(replica.partition)
-        for (trouble, detail), ids in troubled.items():
-            yield NodeProblem(report.node.name, trouble, tuple(sorted(ids)), detail, REMEDIES.get(trouble, ""))
+                by_problem[replica.trouble, replica.trouble_detail].append(replica.partition)
+        for (problem, detail), ids in by_problem.items():
+            yield NodeProblem(report.node.name, problem, tuple(sorted(ids)), detail, REMEDIES.get(problem, ""))
 
 
 def health_of(partition: PartitionStatus, status: Status) -> str:

@@ -19,7 +19,7 @@ EVENTS_KEPT: Final = 100
 QUICK_SURVEYS_MAX: Final = 20
 QUICK_PARTITIONS_MAX: Final = 300
 """With more, healthy nodes may miss the quick survey and would have to report twice."""
-FAULTS_ANSWER_S: Final = 1.0
+FAULTS_TIMEOUT_S: Final = 1.0
 """The first auto-admin lists the faults, and the page must work while it is down."""
 CATALOG_S: Final = 3.0
 UNWATCHED_S: Final = 30.0
@@ -71,7 +71,7 @@ class ClusterMonitor:
 
     def faults(self) -> list[FaultStatus]:
         """The active faults. Blocks, and raises ClientError."""
-        return self._client.router.faults("GET", timeout_s=FAULTS_ANSWER_S)
+        return self._client.router.faults("GET", timeout_s=FAULTS_TIMEOUT_S)
 
     def _survey(self, old: ClusterPicture | None) -> ClusterPicture:
         """A frozen node delays a full survey by seconds. The quick one counts if no other node misses it."""

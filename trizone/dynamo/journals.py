@@ -70,7 +70,7 @@ def without_journal(
 
 
 def detached(table: Table, now_ms: int) -> Table:
-    """The table as a stranger to its other regions. If those return, neither side can delete the other's data."""
+    """Detach the table from its other regions. If those return, neither side can delete the other's data."""
     own = RegionReplica(table.region, OWN, next_since(table, now_ms), "ACTIVE", table.region)
     left = table.journal.id if table.journal else 0
     return replace(table, journal=None, detached_from=left, replicas=(own,), replica_requests={}, replica_answers={})

@@ -18,7 +18,7 @@ from trizone.cluster.runtime.tasks import Tasks
 
 RESULT_BYTES_MAX: Final = 6_291_556
 """Lambda's limit."""
-STRANGER_S: Final = 5.0
+AUTHENTICATION_TIMEOUT_S: Final = 5.0
 """How long a connection may stay without showing the secret."""
 CONNECTIONS_MAX: Final = 64
 
@@ -81,7 +81,7 @@ class RuntimeApi:
             self._tasks.essential(self._serve(reader, writer))
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        seconds: float | None = STRANGER_S
+        seconds: float | None = AUTHENTICATION_TIMEOUT_S
         with suppress(OSError, EOFError, ValueError, asyncio.LimitOverrunError):
             while True:
                 async with asyncio.timeout(seconds):

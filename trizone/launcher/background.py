@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 from trizone.cluster.system.processes import has_open, is_running
 from trizone.errors import CommandError
-from trizone.local.data_directory import LOCK_PATIENCE_S, DataDirectory
+from trizone.local.data_directory import LOCK_TIMEOUT_S, DataDirectory
 
 STOP_S = 60.0
 """Longer than the launcher's grace periods together."""
@@ -75,7 +75,7 @@ def _launcher_of(directory: DataDirectory) -> int:
     The id in run.json counts only if that process has the lock file open: it may be left from an earlier run, or belong
     to a container. The file is missing for a moment while a launcher starts or ends.
     """
-    deadline = time.monotonic() + LOCK_PATIENCE_S
+    deadline = time.monotonic() + LOCK_TIMEOUT_S
     while directory.in_use():
         run = directory.run_file()
         if run is not None and has_open(run.launcher, directory.path / "lock"):

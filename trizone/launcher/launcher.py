@@ -55,11 +55,11 @@ from trizone.local.temporary import temporary_folder
 
 GRACE_S = {"cache": 5.0, "router": 5.0, "replicator": 5.0, "storagenode": 10.0, "autoadmin": 5.0}
 """The shutdown order, and each service's grace period."""
-PATIENCE_S = 15.0
+SLOW_START_S = 15.0
 """How long a start may take before the launcher says what it waits for."""
 REMOVED_CHECK_S = 2.0
 """How often a start that is overdue looks for nodes that were removed from the cluster."""
-IMPATIENCE_S = 0.5
+DUPLICATE_SIGNAL_S = 0.5
 """A second Ctrl-C after this time kills everything. An earlier one is a duplicate signal, as under make."""
 
 
@@ -336,7 +336,7 @@ class Launcher:
         if not self._stop.is_set():
             self._stop.set()
             self._asked_to_stop = now
-        elif now - self._asked_to_stop > IMPATIENCE_S:
+        elif now - self._asked_to_stop > DUPLICATE_SIGNAL_S:
             for child in self._children.values():
                 child.kill()
 
@@ -358,7 +358,7 @@ class Launcher:
         leaving_out = Tasks().restarting("removed_nodes", lambda: self._leave_out_removed(waiting))
         try:
             while not ready.done() and not stop.done():
-                done, _ = await asyncio.wait((ready, stop), timeout=PATIENCE_S, return_when=asyncio.FIRST_COMPLETED)
+                done, _ = await asyncio.wait((ready, stop), timeout=SLOW_START_S, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     names = ", ".join(process.name for process in waiting)
                     self._say(f"Still waiting for {names}; their logs are in {self._directory.logs}.")

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from trizone.local.data_directory import ProcessRecord
 
 PAUSE_S = 0.03
-ANSWER_S = 1.0
+TIMEOUT_S = 1.0
 _AUTO_ADMIN = re.compile(rb"^trizone_autoadmin_(nodes_live|leads|leader_known) (\d+)", re.MULTILINE)
 
 
@@ -18,7 +18,7 @@ async def http_get(address: str, path: str, *, https: bool = False) -> bytes | N
     """The body that GET `path` at `address` gives with status 200 within a second, else None."""
     host, _, port = address.rpartition(":")
     try:
-        async with asyncio.timeout(ANSWER_S):
+        async with asyncio.timeout(TIMEOUT_S):
             reader, writer = await asyncio.open_connection(host, int(port), ssl=_unverified() if https else None)
             try:
                 lines = f"Host: {address}\r\nConnection: close\r\nx-trizone-health: 1\r\n"  # see HEALTH_HEADER

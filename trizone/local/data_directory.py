@@ -31,7 +31,7 @@ REGIONS_FILE = "regions.json"
 REGIONS_FORMAT = 1
 OWN_NAMES = {"lock", "config", "logs", "archive"}
 """The entries that a first start creates before it writes cluster.json, and the one that users may fill first."""
-LOCK_PATIENCE_S = 3.0
+LOCK_TIMEOUT_S = 3.0
 """After a launcher was killed, its children need a moment to follow it."""
 
 T = TypeVar("T")
@@ -122,16 +122,16 @@ class DataDirectory:
             raise AssertionError("the data directory is not locked")
         return self._lock
 
-    def lock(self, patience_s: float = LOCK_PATIENCE_S) -> None:
+    def lock(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Create the folder if needed and lock it. Raises CommandError if it is in use or unusable."""
         try:
             self.path.mkdir(parents=True, exist_ok=True)
-            strangers = {entry.name for entry in self.path.iterdir()} - OWN_NAMES - {FINDER_FILE}
-            if REGIONS_FILE in strangers:
+            foreign_files = {entry.name for entry in self.path.iterdir()} - OWN_NAMES - {FINDER_FILE}
+            if REGIONS_FILE in foreign_files:
                 raise CommandError(
                     f"The folder {self} holds several regions; add --regions, or name another with --data."
                 )
-            if strangers and not self._cluster_file.exists():
+            if foreign_files and not self._cluster_file.exists():
                 raise CommandError(
                     f"The folder {self} is not empty and holds no Trizone cluster; name another with --data."
                 )
@@ -140,7 +140,7 @@ class DataDirectory:
                 folder.mkdir(exist_ok=True)
         except OSError as error:
             raise CommandError(f"The data directory {self} cannot be used: {error.strerror}.") from None
-        self._take(time.monotonic() + patience_s)
+        self._take(time.monotonic() + timeout_s)
         processes.declare_open(self.path / "lock")
 
     def _take(self, deadline: float) -> None:

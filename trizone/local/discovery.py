@@ -17,7 +17,7 @@ from pathlib import Path
 from trizone.cluster.system.sockets import address_of, is_own_user, listening
 from trizone.local.ports import ALL_ADDRESSES
 
-ANSWER_S = 5.0
+TIMEOUT_S = 5.0
 
 
 def _name(host: str, port: int) -> str:
@@ -48,7 +48,7 @@ def find_directory(host: str, port: int) -> Path | None:
         return None
     for served in [address, ALL_ADDRESSES] if ipaddress.ip_address(address).is_loopback else [address]:
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(ANSWER_S)
+            connection.settimeout(TIMEOUT_S)
             connection.connect(address_of(_name(served, port)))
             if is_own_user(connection) and (answer := connection.recv(8192)):
                 return Path(os.fsdecode(answer))

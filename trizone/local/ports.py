@@ -41,7 +41,7 @@ def choose(
     """A port for every purpose of every process in `wanted`: the known one while it is free, else a new one.
 
     The known ports of other processes are kept. `shared`: the launchers of sibling regions reserve the same known
-    ports, so their reservations are no obstacle.
+    ports, so their reservations do not block them.
     """
     chosen = {name: dict(purposes) for name, purposes in known.items()}
     taken = {port for purposes in known.values() for port in purposes.values()}

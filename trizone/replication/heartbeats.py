@@ -101,9 +101,9 @@ class LeaderBeats:
         """Includes the commit position in every beat until one of them is answered."""
         self._moved[partition] = (position, self._sequence + 1)
 
-    def silent(self, now: float, patience: float) -> bool:
-        """Whether something is led here and the peer has answered no beat of the last `patience` seconds."""
-        return bool(self._enrolled) and now - self._answered_sent_at > patience
+    def silent(self, now: float, timeout_s: float) -> bool:
+        """Whether something is led here and the peer has answered no beat of the last `timeout_s` seconds."""
+        return bool(self._enrolled) and now - self._answered_sent_at > timeout_s
 
     @property
     def refused(self) -> Collection[int]:

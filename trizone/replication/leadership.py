@@ -119,11 +119,11 @@ class Leadership:
 
     def unheard(self, now: float, extension: float) -> bool:
         """Whether no majority has answered for an election timeout plus `extension`."""
-        patience = self._timing.election_min + extension
-        if now - max(self.began, self._heard_at) <= patience:
+        timeout_s = self._timing.election_min + extension
+        if now - max(self.began, self._heard_at) <= timeout_s:
             return False
         self._look(now)
-        return now - self._heard_at > patience
+        return now - self._heard_at > timeout_s
 
     def _look(self, now: float) -> None:
         confirmed = self._confirmed(now)

@@ -208,5 +208,5 @@ class State:
 
     def election_timeout(self) -> float:
         """A fresh random timeout. Log replicas wait longer, so that replicas that can serve campaign first."""
-        patience = self.timing.election_max if self.log_only else 0.0
-        return patience + self.random.uniform(self.timing.election_min, self.timing.election_max)
+        extra_delay = self.timing.election_max if self.log_only else 0.0
+        return extra_delay + self.random.uniform(self.timing.election_min, self.timing.election_max)

@@ -26,7 +26,7 @@ from trizone.dynamo.keys import HASH_SIZE
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table
 from trizone.replicator.apply import ApplyCaller, NotInRegionError, mend, named_table
-from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
+from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
 
 FIRST_RANGES: Final = 16
 CUT: Final = 16
@@ -199,7 +199,7 @@ class Comparer:
         request = regions_pb2.DigestRequest(table=name, ranges=wire)
         now = asyncio.get_running_loop().time
         began, own = now(), [await self._sum_here(table, each) for each in wire]
-        seconds = CALL_SECONDS + SLOWER_PEER * (now() - began)
+        seconds = CALL_TIMEOUT_S + SLOWER_PEER * (now() - began)
         reply = await self._peers.call(name.to_region, "Digest", request, regions_pb2.DigestReply, seconds)
         if reply.error or len(reply.sums) != len(ranges):
             raise PeerError(reply.error or f"Region {name.to_region} left ranges out")

@@ -80,7 +80,7 @@ class RegionMembership:
         self._filled = filled
         self._cut_off = cut_off
         self._since: dict[tuple[str, str, int], float] = {}
-        self._troubles: dict[str, str] = {}
+        self._logged_errors: dict[str, str] = {}
         self.tombstones = Tombstones(region, catalog, peers, clock)
         self._heard = ExchangeCache()
         self._told_at: tuple[tuple[int, int], AdvertisedTables] | None = None
@@ -303,9 +303,9 @@ class RegionMembership:
             # Another replicator may have deleted it already, and the name may belong to a new table.
             await self._catalog.changes.delete_table(table.name, record.version)
         except ApiError as error:
-            if self._troubles.get(table.name) != error.message:
+            if self._logged_errors.get(table.name) != error.message:
                 _log.warning("table %s cannot be deleted: %s", table.name, error.message)
-            self._troubles[table.name] = error.message
+            self._logged_errors[table.name] = error.message
             return
         _log.info("table %s is deleted: this region is no replica of it any more", table.name)
 

@@ -10,7 +10,7 @@ from google.protobuf.message import DecodeError, Message
 
 from trizone.cluster.net.transport import Transport, TransportError
 
-CALL_SECONDS: Final = 20.0
+CALL_TIMEOUT_S: Final = 20.0
 """How long a call may take: longer than a leader takes to be replaced."""
 
 _log = logging.getLogger(__name__)
@@ -41,7 +41,9 @@ class PeerRegions:
         """The region's replicators."""
         return list(self._addresses.get(region, []))
 
-    async def call(self, region: str, method: str, request: Message, kind: type[M], seconds: float = CALL_SECONDS) -> M:
+    async def call(
+        self, region: str, method: str, request: Message, kind: type[M], seconds: float = CALL_TIMEOUT_S
+    ) -> M:
         """Call one of the region's replicators, starting with the last one that answered. Raises PeerError."""
         addresses = self._addresses.get(region, [])
         message, reason = request.SerializeToString(), "it is not among the settings"

@@ -37,7 +37,7 @@ from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.founding import JournalFounding
 from trizone.replicator.strong.host import JournalHost
 
-SCRUB_LOOK_SECONDS: Final = 5.0
+SCRUB_CHECK_INTERVAL_S: Final = 5.0
 """Maximum interval between checks for a due comparison."""
 SILENCE_SECONDS: Final = 2.0
 """Timeout for a silent node with outstanding requests. It exceeds the long poll for changes."""
@@ -171,7 +171,7 @@ class Replicator:
     # --- scrub ---
 
     def _scrub_pause(self) -> float:
-        return min(SCRUB_LOOK_SECONDS, self.settings.scrub_interval)
+        return min(SCRUB_CHECK_INTERVAL_S, self.settings.scrub_interval)
 
     async def _scrub(self) -> None:
         """Compare what is due: each pair of regions once an interval, and after each change of membership."""

@@ -18,9 +18,9 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Table, decode_table, encode_table
 from trizone.replicator.catalog import RegionCatalog, change_table
-from trizone.replicator.peers import CALL_SECONDS, PeerError, PeerRegions
+from trizone.replicator.peers import CALL_TIMEOUT_S, PeerError, PeerRegions
 
-REPEAT_SECONDS: Final = 2 * CALL_SECONDS
+REPEAT_SECONDS: Final = 2 * CALL_TIMEOUT_S
 """A tombstone is delivered a second time after this delay, since a Join in flight may still create the replica."""
 BATCH_MAX: Final = 100
 

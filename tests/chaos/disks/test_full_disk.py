@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 KINDS = ["tmpfs", "ext4", "xfs", "btrfs"]
 RESERVE = 8 << 20
 SETTINGS = ("--set", f"log_segment_bytes={8 << 20}", "--set", f"disk_reserve_bytes={RESERVE}")
-PATIENCE = 90
+TIMEOUT_S = 90
 
 
 @pytest.fixture
@@ -69,7 +69,7 @@ def create(client, table):
         AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
         BillingMode="PAY_PER_REQUEST",
     )
-    eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", PATIENCE)
+    eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", TIMEOUT_S)
 
 
 def accepts(client, table, count, size=10):
@@ -111,7 +111,7 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         client.delete_item(TableName="small", Key={"id": {"S": "19"}})
         assert count(client, "small") == 19
         filler.unlink()
-        eventually(lambda: accepts(client, "small", 30), PATIENCE)
+        eventually(lambda: accepts(client, "small", 30), TIMEOUT_S)
         disks.fill(disk)
         assert all(map(is_alive, before.values()))
     disks.fill(disk)
@@ -120,7 +120,7 @@ def test_all_disks_full(disks, tmp_path, kind, encrypted):
         disks.fill(disk)
         eventually(lambda: not accepts(client, "small", 1))
         client.delete_table(TableName="large")
-        eventually(lambda: accepts(client, "small", 40), PATIENCE)
+        eventually(lambda: accepts(client, "small", 40), TIMEOUT_S)
         assert count(client, "small") == 40
 
 
@@ -145,7 +145,7 @@ def test_one_disk_full(disks, tmp_path, kind):
         assert accepts(client, "items", 80)
         filler.unlink()
         eventually(
-            lambda: all(len({each["applied"] for each in p["replicas"]}) == 1 for p in partitions(data)), PATIENCE
+            lambda: all(len({each["applied"] for each in p["replicas"]}) == 1 for p in partitions(data)), TIMEOUT_S
         )
         assert count(client, "items") == 80
 
@@ -188,7 +188,7 @@ def test_allocated_files_take_writes_and_new_stores_fail_without_sigbus(disks, t
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
         assert child.stdout.readline() == "ready\n"
         disks.fill(disk)
-        output, _ = child.communicate("\n", PATIENCE)
+        output, _ = child.communicate("\n", TIMEOUT_S)
     assert (child.returncode, output.split()) == (0, ["None", "True", "True"])
 
 

@@ -87,8 +87,8 @@ class Site:
 
 def _arguments(folder: Path) -> list[str]:
     """Of `trizone up`: requests must be signed, and arrive within a moment."""
-    impatient = f"request_seconds={REQUEST_SECONDS}"
-    return ["--data", str(folder / "data"), "--port", "0", "--auth", "enforce", "--set", impatient]
+    short_timeout = f"request_seconds={REQUEST_SECONDS}"
+    return ["--data", str(folder / "data"), "--port", "0", "--auth", "enforce", "--set", short_timeout]
 
 
 @pytest.fixture(scope="module")

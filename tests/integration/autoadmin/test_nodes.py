@@ -60,8 +60,8 @@ async def test_what_cannot_be_done_is_said(world: World) -> None:
     assert not world.admin.topology.nodes[2].draining
     unknown = await _ask(world, "z9", admin_pb2.NodeRequest.REMOVE)
     assert unknown.error_message == "There is no node z9 in the cluster."
-    stranger = await _ask(world, cluster_id="c2")
-    assert stranger.error_message == "This auto-admin is of cluster c1, not of c2."
+    foreign = await _ask(world, cluster_id="c2")
+    assert foreign.error_message == "This auto-admin is of cluster c1, not of c2."
 
 
 async def test_a_removed_node_hears_of_it_and_is_not_heard(world: World) -> None:

@@ -70,17 +70,17 @@ async def test_the_newest_session_of_a_node_counts(world: World) -> None:
 async def test_a_node_of_another_cluster_is_refused_and_the_log_says_so_once(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
-    stranger = FakeNode(world.network, replace(nodes()[0], id=77, name="stranger"))
-    stranger.cluster_id = "c2"
+    foreign = FakeNode(world.network, replace(nodes()[0], id=77, name="foreign"))
+    foreign.cluster_id = "c2"
     with caplog.at_level(logging.ERROR):
         for _ in range(3):
-            await stranger.connect()
-            await stranger.ended.wait()
-    assert stranger.view.updates == []
+            await foreign.connect()
+            await foreign.ended.wait()
+    assert foreign.view.updates == []
     assert 77 not in world.admin.topology.nodes
     refusals = [record.getMessage() for record in caplog.records if "is refused" in record.getMessage()]
     assert refusals == [
-        f"storage node stranger at {nodes()[0].address} is refused: it is of cluster c2, and this auto-admin of c1"
+        f"storage node foreign at {nodes()[0].address} is refused: it is of cluster c2, and this auto-admin of c1"
     ]
 
 

@@ -34,9 +34,9 @@ async def test_a_bucket_behaves_like_a_folder(server):
     assert server.client.get_object(Bucket="vault", Key="one/a/b c%20+ü#?")["Body"].read() == b"0123"
     with pytest.raises(NoSuchBucketError):
         await anext(storage.bucket("missing").list())
-    stranger = ConfiguredStorage(Settings(cluster_id="c", **server.settings | {"s3_secret_access_key": "wrong"}))
+    foreign = ConfiguredStorage(Settings(cluster_id="c", **server.settings | {"s3_secret_access_key": "wrong"}))
     with pytest.raises(AccessDeniedError):
-        await anext(stranger.bucket("vault").list())
+        await anext(foreign.bucket("vault").list())
 
 
 def test_an_export_continues_after_the_server_was_killed(server, monkeypatch):

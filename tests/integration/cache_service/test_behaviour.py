@@ -292,19 +292,19 @@ async def test_a_write_that_gets_no_turn_is_refused_and_never_runs(world, monkey
     assert await world.dax.scan(STRONG) == await world.dax.get_batch("abc") == {"a": first, "c": NEW}
 
 
-@pytest.mark.parametrize("obstacle", ["error", "turn", "count"])
-async def test_items_that_cannot_be_refreshed_are_evicted(world, monkeypatch, obstacle):
+@pytest.mark.parametrize("cause", ["error", "turn", "count"])
+async def test_items_that_cannot_be_refreshed_are_evicted(world, monkeypatch, cause):
     async def is_evicted():
         return world.cache.statistics().entries == 0
 
     monkeypatch.setattr(locks, "TURN_S", 0.01)
-    monkeypatch.setattr(writes, "REFRESHES_MAX", int(obstacle != "count"))
+    monkeypatch.setattr(writes, "REFRESHES_MAX", int(cause != "count"))
     await world.restart(dax_refresh_delay=60)
     await world.dax.put("a", OLD)
     await world.dax.transact_put("a", NEW)
-    if obstacle == "error":
+    if cause == "error":
         world.cluster.faults.throttle(operation="TransactGetItems")
-    finish = obstacle == "turn" and await world.held("PutItem", world.dax.put("a", HIDDEN))
+    finish = cause == "turn" and await world.held("PutItem", world.dax.put("a", HIDDEN))
     world.cache.advance(60)
     await until(is_evicted)
     if finish:

@@ -186,11 +186,11 @@ def test_a_slow_reply_is_late_or_times_out(faults, trizone_cluster, client, tabl
     began = time.monotonic()
     assert put(client, table) == 0
     assert time.monotonic() - began >= 0.19
-    impatient = Config(read_timeout=0.3)
+    short_timeout = Config(read_timeout=0.3)
     faults.slow(2, next=2)
     with pytest.raises(ReadTimeoutError):
-        put(trizone_cluster.client(config=impatient.merge(NO_RETRIES)), table, "b")
-    assert put(trizone_cluster.client(config=impatient), table, "c") >= 1
+        put(trizone_cluster.client(config=short_timeout.merge(NO_RETRIES)), table, "b")
+    assert put(trizone_cluster.client(config=short_timeout), table, "c") >= 1
     assert ids(client, table) == "abc"
 
 

@@ -104,10 +104,10 @@ def test_a_backup_is_taken_and_restored_with_certificates(client):
     assert client.scan(TableName="restored", ConsistentRead=True)["Items"] == [stored]
 
 
-def test_strangers_get_nothing_at_any_internal_port(client: Any, data: Path, tmp_path: Path) -> None:
+def test_foreign_certificates_get_nothing_at_any_internal_port(client: Any, data: Path, tmp_path: Path) -> None:
     cluster = DataDirectory(data).cluster()
     assert cluster is not None
-    stranger = Authority(tmp_path / "stranger", cluster.cluster_id)
+    foreign = Authority(tmp_path / "foreign", cluster.cluster_id)
 
     async def attack(transport: GrpcTransport) -> None:
         try:
@@ -122,8 +122,8 @@ def test_strangers_get_nothing_at_any_internal_port(client: Any, data: Path, tmp
             await transport.close()
 
     asyncio.run(attack(GrpcTransport()))
-    asyncio.run(attack(stranger.transport("storagenode")))
-    assert _serves(client, "after strangers")
+    asyncio.run(attack(foreign.transport("storagenode")))
+    assert _serves(client, "after foreign clients")
 
 
 def test_garbage_at_every_internal_port_breaks_nothing(client: Any, data: Path) -> None:
@@ -179,12 +179,12 @@ def test_a_node_without_certificate_of_the_cluster_cannot_join(client: Any, data
     cluster = DataDirectory(data).cluster()
     assert cluster is not None
     known = tomllib.loads((data / "config" / "us-east-1a-1.toml").read_text())
-    stranger = Authority(tmp_path / "stranger", cluster.cluster_id).files("storagenode")
-    settings = tmp_path / "stranger.toml"
+    foreign = Authority(tmp_path / "foreign", cluster.cluster_id).files("storagenode")
+    settings = tmp_path / "foreign.toml"
     settings.write_text(
-        f'cluster_id = "{cluster.cluster_id}"\nname = "stranger"\nzone = "us-east-1a"\ndata = "{tmp_path}/node"\n'
-        f'auto_admins = ["{known["auto_admins"][0]}"]\ntls_certificate = "{stranger.certificate}"\n'
-        f'tls_key = "{stranger.key}"\ntls_authorities = "{stranger.authorities}"\n'
+        f'cluster_id = "{cluster.cluster_id}"\nname = "foreign"\nzone = "us-east-1a"\ndata = "{tmp_path}/node"\n'
+        f'auto_admins = ["{known["auto_admins"][0]}"]\ntls_certificate = "{foreign.certificate}"\n'
+        f'tls_key = "{foreign.key}"\ntls_authorities = "{foreign.authorities}"\n'
     )
     with (tmp_path / "log").open("wb") as log:
         node = subprocess.Popen(trizone_command("storagenode", "--config", str(settings)), stderr=log)
@@ -196,4 +196,4 @@ def test_a_node_without_certificate_of_the_cluster_cannot_join(client: Any, data
     (auto_admin,) = (process for process in status_of(data)["processes"] if process["role"] == "autoadmin")
     with urllib.request.urlopen(f"http://{auto_admin['metrics']}/metrics") as metrics:
         assert b"\ntrizone_autoadmin_nodes_live 3" in metrics.read()
-    assert _serves(client, "after a stranger wanted to join")
+    assert _serves(client, "after a foreign node wanted to join")

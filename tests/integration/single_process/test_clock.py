@@ -44,8 +44,8 @@ def events(streams, arn):
     return [record["eventName"] for page in pages for record in page]
 
 
-@pytest.mark.parametrize("trouble", ["none", "split", pytest.param("zone down", marks=pytest.mark.slow)])
-def test_items_expire_and_streams_are_trimmed(trouble, monkeypatch):
+@pytest.mark.parametrize("failure", ["none", "split", pytest.param("zone down", marks=pytest.mark.slow)])
+def test_items_expire_and_streams_are_trimmed(failure, monkeypatch):
     monkeypatch.setattr(ttl, "SWEEP_ROWS_MAX", 2)
     monkeypatch.setattr(ttl, "BATCH_ROWS", 2)
     with Cluster(credentials=("AKIDEXAMPLEEXAMPLE", "secret" * 6)) as cluster:
@@ -53,9 +53,9 @@ def test_items_expire_and_streams_are_trimmed(trouble, monkeypatch):
         streams, arn = cluster.client("dynamodbstreams"), create_sessions(client)
         add_sessions(client)
         old = iterators(streams, arn)[0]
-        if trouble == "split":
+        if failure == "split":
             cluster.split("sessions")
-        if trouble == "zone down":
+        if failure == "zone down":
             cluster.kill(cluster.nodes[0])
         assert cluster.advance_clock(HOUR) == pytest.approx(time.time() + HOUR, abs=60)
         assert counts(client) == [1, 1]

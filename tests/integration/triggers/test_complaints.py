@@ -185,7 +185,7 @@ def test_a_function_that_hangs_holds_up_no_other_and_times_out(server, client, t
         put(client, table, "b")
         assert Trigger(server, client, table).until("b") == ["a", "b"]
         assert hanging.calls() == ["a"]
-        monkeypatch.setattr(invoke, "CALL_S", 0.05)
+        monkeypatch.setattr(invoke, "CALL_TIMEOUT_S", 0.05)
         (failure,) = eventually(
             Trigger(server, client, table, lambda _: released.wait(60), MaximumRetryAttempts=0).failures
         )

@@ -41,7 +41,7 @@ def _short_waits(monkeypatch):
     monkeypatch.setattr("trizone.autoadmin.archive.sweep.SWEEP_S", 1.0)
     monkeypatch.setattr("trizone.autoadmin.archive.context.SHORT_GRACE_S", 1.0)
     monkeypatch.setattr("trizone.autoadmin.archive.table_archiver.SETTLE_S", 1.0)
-    monkeypatch.setattr("tests.simulation.harness.client.PATIENCE", (20, 20))
+    monkeypatch.setattr("tests.simulation.harness.client.TIMEOUT_RANGE_S", (20, 20))
 
 
 class World:

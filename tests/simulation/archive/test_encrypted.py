@@ -74,7 +74,7 @@ async def only_backup(copy):
 
 
 async def assert_not_deleted(copy):
-    with patch("tests.simulation.harness.client.PATIENCE", (20, 20)):
+    with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (20, 20)):
         assert (await copy.client.call("DeleteTable", {"TableName": TABLE})).error == "ResourceInUseException"
 
 

@@ -249,7 +249,7 @@ def test_sweeps_read_each_backup_manifest_once_and_notice_damage(monkeypatch):
 
 @pytest.mark.parametrize("slow", ["pace", pytest.param("store", marks=pytest.mark.slow)])
 def test_a_table_in_a_slow_archive_can_be_deleted(monkeypatch, slow):
-    monkeypatch.setattr("tests.simulation.harness.client.PATIENCE", (30, 30))
+    monkeypatch.setattr("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30))
 
     async def story(copy, objects):
         async def delay(key):

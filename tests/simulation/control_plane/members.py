@@ -12,7 +12,7 @@ from tests.simulation.harness.shape import Shape
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.table import Table
 
-PATIENCE = 60.0
+TIMEOUT_S = 60.0
 PAUSE = 0.2
 
 
@@ -28,7 +28,7 @@ class AutoAdmins:
         self._number = 0
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        assert await self.cluster.until(condition, PATIENCE)
+        assert await self.cluster.until(condition, TIMEOUT_S)
 
     async def start(self) -> None:
         self.cluster.start()

@@ -22,14 +22,14 @@ async def freeze(members, seconds):
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.parametrize("trouble", ["all stall", "slow links"])
-def test_auto_admin_keeps_its_leader(trouble, seed):
+@pytest.mark.parametrize("failure", ["all stall", "slow links"])
+def test_auto_admin_keeps_its_leader(failure, seed):
     async def story():
         world = AutoAdmins(seed)
         await world.start()
         cluster, leader = world.cluster, world.leader()
         epoch = leader.service.member.epoch
-        if trouble == "all stall":
+        if failure == "all stall":
             await freeze(cluster.members, 4)
             await asyncio.sleep(0)
             assert leader.service.live_nodes == 3
@@ -42,8 +42,8 @@ def test_auto_admin_keeps_its_leader(trouble, seed):
     run_virtual(story())
 
 
-@pytest.mark.parametrize("trouble", ["killed", "frozen", "slow", "two killed", "router stalls"])
-def test_a_router_is_isolated_only_while_no_node_answers(trouble):
+@pytest.mark.parametrize("failure", ["killed", "frozen", "slow", "two killed", "router stalls"])
+def test_a_router_is_isolated_only_while_no_node_answers(failure):
     async def story(world):
         await started(world.cluster)
         cluster, seen = world.cluster, set()
@@ -57,16 +57,16 @@ def test_a_router_is_isolated_only_while_no_node_answers(trouble):
             return problem
 
         assert not await check(1)
-        for node in cluster.nodes[: {"killed": 3, "two killed": 2}.get(trouble, 0)]:
+        for node in cluster.nodes[: {"killed": 3, "two killed": 2}.get(failure, 0)]:
             await node.crash()
-        if trouble in ("slow", "router stalls"):
+        if failure in ("slow", "router stalls"):
             cluster.network.slow_down(router.name, 1.5)
-        if trouble == "router stalls":
+        if failure == "router stalls":
             await check(2)
             await freeze([router], 20)
-        frozen = asyncio.ensure_future(freeze(cluster.nodes if trouble == "frozen" else (), 9))
+        frozen = asyncio.ensure_future(freeze(cluster.nodes if failure == "frozen" else (), 9))
         await check(8)
-        assert any(seen) == (trouble in ("killed", "frozen"))
+        assert any(seen) == (failure in ("killed", "frozen"))
         await frozen
         cluster.start()
         assert not await check(4)

@@ -14,7 +14,7 @@ from tests.simulation.workloads.client import Reply
 from trizone.router.http.messages import HttpRequest, HttpResponse
 
 TRIES = 4
-PATIENCE = (0.5, 5.0)
+TIMEOUT_RANGE_S = (0.5, 5.0)
 """Seconds that a try waits for its answer: a length between these for each client call."""
 ONCE_SECONDS = 27.0
 PAUSE_MAX = 1.0
@@ -49,13 +49,13 @@ class SimulatedClient:
         """The reply; None when no try had a clear one."""
         await asyncio.sleep(max(0.0, self._quiet_until - asyncio.get_running_loop().time()))
         invocation, received = self._request(operation, body)
-        patience = self._random.uniform(*PATIENCE)
+        timeout_s = self._random.uniform(*TIMEOUT_RANGE_S)
         note = self._cluster.trace.note
         doubtful = False
         for number in range(TRIES):
             last_sent = asyncio.get_running_loop().time()
             try:
-                answer = await self._try(numbered(received, number + 1), patience)
+                answer = await self._try(numbered(received, number + 1), timeout_s)
             except ConnectionRefusedError as error:
                 note(f"{invocation} {error}")
             except _NoAnswer as error:
@@ -98,7 +98,7 @@ class SimulatedClient:
         self._cluster.trace.note(f"{invocation} {operation} {received.body.decode()}")
         return invocation, received
 
-    async def _try(self, received: HttpRequest, patience: float) -> HttpResponse:
+    async def _try(self, received: HttpRequest, timeout_s: float) -> HttpResponse:
         """One request and its answer over a connection that may break. Raises _NoAnswer, ConnectionRefusedError."""
         fate = "whole"
         if self.loss and self._random.random() < self.loss:
@@ -106,7 +106,7 @@ class SimulatedClient:
         routers = self._cluster.routers
         router = self._random.choice([router for router in routers if router.ready] or routers)
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout_s):
                 await self._travel()
                 if fate == "request lost":
                     raise _NoAnswer(fate)

@@ -15,7 +15,7 @@ from trizone.cluster.catalog.topology import Topology
 
 EAST, WEST, SOUTH = "us-east-1", "eu-west-1", "sa-east-1"
 TABLE = "songs"
-PATIENCE = 25.0
+TIMEOUT_S = 25.0
 """Virtual seconds. Less than the time after which a region gives up on another."""
 
 
@@ -43,7 +43,7 @@ class LinkedRegions:
         }
         self.clients = {name: SimulatedClient(cluster, f"{name}.client") for name, cluster in self.clusters.items()}
 
-    async def until(self, condition: Callable[[], object], seconds: float = PATIENCE) -> None:
+    async def until(self, condition: Callable[[], object], seconds: float = TIMEOUT_S) -> None:
         assert await self.clusters[EAST].until(lambda: bool(condition()), seconds, step=0.05)
 
     async def start(self) -> None:

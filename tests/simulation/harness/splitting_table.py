@@ -13,7 +13,7 @@ from tests.simulation.checkers.global_indexes import repeated_index_rows, wrong_
 from tests.simulation.checkers.replicas import agreed_entries, owners_of
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.agreed_log import watching
-from tests.simulation.harness.linked_regions import EAST, PATIENCE, TABLE, LinkedRegions, run
+from tests.simulation.harness.linked_regions import EAST, TABLE, TIMEOUT_S, LinkedRegions, run
 from tests.simulation.workloads.streams import StreamReader
 from tests.support.simulated.process import current_process
 from trizone.cluster.catalog.topology import PartitionState
@@ -150,7 +150,7 @@ class SplittingTable:
         A backfill sends a version again if its leader changed before it had verified its store.
         """
         cluster = self.regions.clusters[region]
-        await cluster.until(lambda: not any(wrong_indexes(cluster)), PATIENCE, step=0.1)
+        await cluster.until(lambda: not any(wrong_indexes(cluster)), TIMEOUT_S, step=0.1)
         wrong = [*wrong_indexes(cluster), *repeated_index_rows(cluster)]
         assert not wrong, wrong
         for partition in self.partitions(region, index=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.harness.linked_regions import EAST, PATIENCE, SOUTH, WEST, LinkedRegions, run
+from tests.simulation.harness.linked_regions import EAST, SOUTH, TIMEOUT_S, WEST, LinkedRegions, run
 from tests.simulation.harness.region_cluster import RegionCluster
 from trizone.replicator.membership import FORGET_SECONDS
 from trizone.replicator.tombstones import REPEAT_SECONDS
@@ -109,5 +109,5 @@ def test_a_new_table_of_the_same_name_replaces_the_old_replica_and_outlives_the_
 
 async def tombstones_dropped(regions: LinkedRegions) -> None:
     await regions.until(
-        lambda: not any(regions.topology(region).tombstones for region in regions.clusters), REPEAT_SECONDS + PATIENCE
+        lambda: not any(regions.topology(region).tombstones for region in regions.clusters), REPEAT_SECONDS + TIMEOUT_S
     )

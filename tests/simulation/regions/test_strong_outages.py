@@ -146,10 +146,10 @@ def test_a_full_journal_refuses_only_the_writes_of_tables_that_wait_for_a_region
             assert OUTCOME_UNKNOWN not in refusal
             assert await ids(regions, region) == "abc"
             assert not await put(regions, region, "d", table="healthy")
-        troubles = {
+        errors = {
             each.table: each.trouble for each in regions.clusters[EAST].replicators[0].replicator.journals.status()
         }
-        assert ("journal_bytes_max" in troubles[TABLE], troubles["healthy"]) == (True, "")
+        assert ("journal_bytes_max" in errors[TABLE], errors["healthy"]) == (True, "")
         if dissolves:
             await dissolve(regions, EAST, WEST, SOUTH)
         else:

@@ -28,7 +28,7 @@ from trizone.cluster.catalog.jobs import JOBS
 TABLE = "ledger"
 KEYS = 40
 MOMENTS = 8
-PATIENCE_S = 120
+TIMEOUT_S = 120
 SMALL = {
     "cluster.archive.manifest.RUN_BYTES": 3_000,
     "cluster.archive.manifest.MERGED_RUNS": 3,
@@ -136,7 +136,7 @@ class _Backups(Scenario):
 
     async def _call(self, operation, body, until=bool):
         """Repeat a request until it succeeds with a response that fulfils `until`."""
-        deadline = true_time() + PATIENCE_S
+        deadline = true_time() + TIMEOUT_S
         while (reply := await self._operator.call(operation, body)) is None or reply.error or not until(reply.body):
             for job in JOBS.all(self.cluster.auto_admin.service.topology.records).values():
                 if job.state == "FAILED" and job.kind == "restore" and job.subject == body.get("TableName"):

@@ -42,7 +42,7 @@ from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
 TABLE = "ledger"
 KEYS = 12
-PATIENCE_S = 30
+TIMEOUT_S = 30
 SETTINGS = {"log_segment_bytes": 128 << 10}
 PLOTS = ("rollback", "copy before", "copy after", "copy beside", "one history")
 
@@ -123,7 +123,7 @@ class ClusterCopy:
             await member.crash()
 
     async def until(self, condition, what):
-        if not await self.cluster.until(condition, PATIENCE_S, step=0.05):
+        if not await self.cluster.until(condition, TIMEOUT_S, step=0.05):
             status = self.cluster.auto_admin.service.archive.status()
             raise Failed(f"{self.name} does not {what}: {status and status.problems}")
 

@@ -281,7 +281,7 @@ class _Regions:
         over.set()
         for storm in self._storms:
             await storm.heal()
-        await asyncio.wait(working)  # which takes them no longer than their patience
+        await asyncio.wait(working)  # which takes them no longer than their timeout
         for task in (*storms, *working):
             task.result()
 

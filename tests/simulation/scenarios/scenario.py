@@ -144,7 +144,7 @@ class Scenario(ABC):
         await self.storm.run(self._plan.seconds)
         over.set()
         await self.storm.heal()
-        await asyncio.wait(working)  # which takes them no longer than their patience
+        await asyncio.wait(working)  # which takes them no longer than their timeout
         for task in working:
             task.result()
         if not self._plan.server_errors:  # other plans may have damaged or closed stores

@@ -21,7 +21,7 @@ from tests.support.samples.vectors import distance, numbers, single
 from tests.support.simulated.machine import START_OF_TIME
 
 TABLE, DIMENSIONS, KEYS, LASTING = "points", 3, 40, 20
-PATIENCE_S = 60
+TIMEOUT_S = 60
 INDEXES = {
     "all": ("EUCLIDEAN", {"colour": "INLINE_FILTER"}),
     "by-tenant": ("COSINE", {"colour": "INLINE_FILTER", "tenant": "HASH"}),
@@ -186,7 +186,7 @@ class _Vectors(Scenario):
         await asyncio.sleep(self._random.uniform(0.3, 2))
 
     async def _insist(self, operation, body, until=lambda _: True):
-        deadline = asyncio.get_running_loop().time() + PATIENCE_S
+        deadline = asyncio.get_running_loop().time() + TIMEOUT_S
         while (reply := await self._operator.call(operation, body)) is None or reply.error or not until(reply.body):
             if asyncio.get_running_loop().time() > deadline:
                 raise Failed(f"{operation} {body} does not succeed: {reply}")
@@ -197,9 +197,9 @@ class _Vectors(Scenario):
         """Once the expired items are gone and the indexes have their rows, the first answer must be right."""
         scan = {"TableName": table, "ConsistentRead": True}
         items = (await self._insist("Scan", scan, lambda page: "expires" not in str(page)))["Items"]
-        if not await self.cluster.until(lambda: not any(wrong_indexes(self.cluster)), PATIENCE_S, step=0.3):
+        if not await self.cluster.until(lambda: not any(wrong_indexes(self.cluster)), TIMEOUT_S, step=0.3):
             raise Failed(next(wrong_indexes(self.cluster)))
-        await self.settled(PATIENCE_S)
+        await self.settled(TIMEOUT_S)
         for question in [self._question([index]) for index in indexes * 4]:
             results = (await self._insist("SearchVectors", question.request(table)))["SearchResults"]
             if fault := question.fault(results, items, items):

@@ -179,7 +179,7 @@ def test_disabling_frees_the_rows_of_active_and_sealed_partitions(kinesis):
         await table.write(ITEMS)
         await asyncio.sleep(10)
         assert sum(bool(hosted.partition.readers) for hosted in replicas(table, id_)) == 9
-        with patch("tests.simulation.harness.client.PATIENCE", (30, 30)):
+        with patch("tests.simulation.harness.client.TIMEOUT_RANGE_S", (30, 30)):
             await regions.call(EAST, "DisableKinesisStreamingDestination", **named())
         assert "discarded" in await description(table)
         await regions.until(lambda: not any(hosted.partition.readers for hosted in replicas(table, id_)))

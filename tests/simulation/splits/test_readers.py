@@ -37,7 +37,7 @@ async def five_generations(table, width):
                 cut_off.enter_context(table.index_cut_off())
                 cut_off.enter_context(table.region_cut_off(WEST))
             elif generation == 3:
-                with patch.object(client, "PATIENCE", (2.0, 5.0)):  # the router waits 1 s for an index that is behind
+                with patch.object(client, "TIMEOUT_RANGE_S", (2.0, 5.0)):  # the router waits 1 s for a late index
                     indexed = await table.versions(IndexName=INDEX["IndexName"])
                 assert await table.versions(WEST) != table.newest != indexed
                 cut_off.close()

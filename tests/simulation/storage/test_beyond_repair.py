@@ -168,23 +168,23 @@ async def begin_long_repair(world, name):
     return stack
 
 
-@pytest.mark.parametrize("trouble", ["damage", "damage and a zone down", "full disk", "drain"])
-def test_a_leader_in_trouble_waits_for_a_repaired_follower(trouble):
+@pytest.mark.parametrize("failure", ["damage", "damage and a zone down", "full disk", "drain"])
+def test_a_failing_leader_waits_for_a_repaired_follower(failure):
     async def story(world):
         await world.start()
         await world.write(5)
         await asyncio.sleep(2)  # all nodes have heard each other
         first = leader(world)
         others = [node.name for node in world.cluster.nodes if node.name != first and node.hosted_all()]
-        if trouble == "damage and a zone down":
+        if failure == "damage and a zone down":
             await world.node(others.pop()).crash()
         repairs = {name: await begin_long_repair(world, name) for name in others}
         assert await world.put(5)
         watched = replica(world, others[0]).replica
         epoch = watched.epoch
-        if trouble == "full disk":
+        if failure == "full disk":
             world.node(first).disk.fill(100_000)
-        elif trouble == "drain":
+        elif failure == "drain":
             await change_node(world, first, admin_pb2.NodeRequest.DRAIN)
         else:
             repairs[first] = await begin_long_repair(world, first)
@@ -198,7 +198,7 @@ def test_a_leader_in_trouble_waits_for_a_repaired_follower(trouble):
         await asyncio.sleep(5)
         assert await world.put(5)
 
-    run(2, story, in_memory=True, zones=(2, 2, 2) if trouble == "drain" else (1, 1, 1))
+    run(2, story, in_memory=True, zones=(2, 2, 2) if failure == "drain" else (1, 1, 1))
 
 
 def test_eventual_reads_learn_the_leader_from_a_damaged_follower():

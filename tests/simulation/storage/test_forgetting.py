@@ -25,7 +25,7 @@ from trizone.cluster.runtime.files import read_file
 from trizone.replication.election import Doubt
 from trizone.replication.roll_call import RollCall
 from trizone.storagenode.identity import accept_loss
-from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replica_reports import problem_of
 from trizone.storagenode.replicas import peers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
@@ -128,11 +128,11 @@ def test_a_restarted_follower_acknowledges_nothing_while_a_witness_is_absent_and
         await asyncio.gather(restarted.crash(), absent.crash())
         restarted.start()
         assert not await world.put(1)
-        assert list(map(trouble_of, restarted.hosted_all())) == ["waiting"]
+        assert list(map(problem_of, restarted.hosted_all())) == ["waiting"]
         absent.start()
         await world.settle()
         assert await world.put(1)
-        assert list(map(trouble_of, restarted.hosted_all())) == [None]
+        assert list(map(problem_of, restarted.hosted_all())) == [None]
 
     run(3, story, in_memory=True, roll_call_seconds=inf)
 

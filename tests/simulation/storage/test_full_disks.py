@@ -503,7 +503,7 @@ async def damaged_with_room_for(made, snapshots, damage):
 async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
     member, (own,) = await damaged_with_room_for(made, 1.2, damage)
     assert not await made.cluster.until(lambda: not member.disk.exists(own), 20)
-    assert "disk space" in member.hosted_all()[0].health.obstacle
+    assert "disk space" in member.hosted_all()[0].health.blocking_reason
     await free(made)
     assert await made.cluster.until(lambda: member.node.upkeep.repairs.repaired, 30)
 

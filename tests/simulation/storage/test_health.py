@@ -13,7 +13,7 @@ from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.health_file import HealthFile
-from trizone.storagenode.replica_reports import trouble_of
+from trizone.storagenode.replica_reports import problem_of
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.storage import layout
@@ -96,7 +96,7 @@ async def a_stranded_replica_that_hides_rows_serves_none(world):
     hide_a_row(hosted)
     with patch.multiple(member.node.upkeep.repairs, _from_own=skip, _let_another_lead=skip):
         member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
-        assert await world.cluster.until(lambda: trouble_of(hosted) == "stranded", 1)
+        assert await world.cluster.until(lambda: problem_of(hosted) == "stranded", 1)
     reply = await world.client.call_once("Scan", {"TableName": TABLE, "ConsistentRead": True})
     assert reply.error == "InternalServerError"
 
@@ -122,7 +122,7 @@ async def a_restart_does_not_forget_a_verdict(world):
     await member.crash(power_lost=True)
     member.start()
     assert await world.cluster.until(member.hosted_all, 5, step=0.001)
-    assert list(map(trouble_of, member.hosted_all())) == ["repairing"]
+    assert list(map(problem_of, member.hosted_all())) == ["repairing"]
     assert await world.cluster.until(lambda: member.node.snapshots.installer.installed, 10)
 
 
@@ -148,7 +148,7 @@ async def a_store_serves_no_read_before_it_is_replayed(world):
         await member.crash()
     world.cluster.start()
     await world.settle()
-    assert list(map(trouble_of, member.hosted_all())) == [None]
+    assert list(map(problem_of, member.hosted_all())) == [None]
 
 
 async def skip(*_):

@@ -66,7 +66,7 @@ async def repaired(made: SnapshotCluster, name: str, seconds: float = FOUND_SECO
 
 
 async def get(made: SnapshotCluster, key: str, *, consistent: bool = True) -> HttpResponse:
-    """One try of a read, without a client's patience."""
+    """One try of a read, without a client's retries."""
     body = {"TableName": TABLE, "Key": {"id": {"S": key}}, "ConsistentRead": consistent}
     headers = {b"x-amz-target": b"DynamoDB_20120810.GetItem", b"host": b"simulated"}
     return await made.cluster.routers[0].request(HttpRequest(b"POST", b"/", headers, orjson.dumps(body)))

@@ -9,7 +9,7 @@ import pytest
 from trizone.cli.report import show
 from trizone.client.status_model import Status, partitions, status_of
 from trizone.cluster.clients.survey import Survey, take_survey
-from trizone.cluster.troubles import REMEDIES, Trouble
+from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
 from trizone.dynamo.table import KeySchema, Table, encode_table
 from trizone.local.data_directory import ProcessRecord
@@ -172,18 +172,18 @@ async def test_a_survey_finds_nodes_through_one_seed_and_leaves_the_users_out() 
     assert b"encrypted secret" not in survey.catalog
 
 
-@pytest.mark.parametrize("trouble", Trouble)
-def test_a_replica_that_does_not_work_is_shown_with_its_remedy(trouble, capsys):
+@pytest.mark.parametrize("problem", ReplicaProblem)
+def test_a_replica_that_does_not_work_is_shown_with_its_remedy(problem, capsys):
     catalog, reports = _catalog(), [_report(1, "leader", 3), _report(2, "follower", 3), _report(3, "follower", 3)]
     catalog.tables[0].definition = encode_table(Table(5, "orders", 1, {"k": "S"}, KeySchema(("k",)), 0.0))
     assert partitions(catalog, reports)[0].state == "ok"
     reports[1].node.name = "node-b"
-    reports[1].replicas[0].trouble, reports[1].replicas[0].trouble_detail = trouble, "a cause"
+    reports[1].replicas[0].trouble, reports[1].replicas[0].trouble_detail = problem, "a cause"
     status = status_of("", Survey("r", catalog.SerializeToString(), [each.SerializeToString() for each in reports], {}))
     assert status.partitions[0].state == "degraded"
     show(status, as_json=False)
-    assert f"node-b is {trouble} in 1 partition (1): a cause\n  {REMEDIES[trouble]}" in capsys.readouterr().out
+    assert f"node-b is {problem} in 1 partition (1): a cause\n  {REMEDIES[problem]}" in capsys.readouterr().out
     show(status, as_json=True)
     assert [(each["state"], each["partitions"]) for each in json.loads(capsys.readouterr().out)["problems"]] == [
-        (trouble, [1])
+        (problem, [1])
     ]

@@ -43,7 +43,7 @@ def test_following_loses_no_line_to_a_rotation_or_a_partial_write(tmp_path):
 
 
 def test_stop_spares_a_process_that_only_has_the_launcher_s_id(directory, monkeypatch):
-    monkeypatch.setattr(background, "LOCK_PATIENCE_S", 0)
+    monkeypatch.setattr(background, "LOCK_TIMEOUT_S", 0)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as bystander:
         directory.write_run(RunFile("http://127.0.0.1:1", bystander.pid))
         assert main(["stop", "--data", str(directory)]) == 1

@@ -25,10 +25,10 @@ def test_only_one_holds_the_folder(directory: DataDirectory) -> None:
     other = DataDirectory(directory.path)
     assert other.in_use()
     with pytest.raises(CommandError, match="in use"):
-        other.lock(patience_s=0)
+        other.lock(timeout_s=0)
     directory.unlock()
     assert not other.in_use()
-    other.lock(patience_s=0)
+    other.lock(timeout_s=0)
 
 
 def test_an_inherited_lock_outlives_its_maker(directory: DataDirectory) -> None:

@@ -26,7 +26,7 @@ def test_majority_against_its_definition() -> None:
 
 @pytest.mark.parametrize(("replicas", "expected"), [({1}, False), ({1, 9}, False), ({1, 3}, True), ({1, 2, 3}, True)])
 def test_majority_counts_voters_only(replicas: set[int], expected: bool) -> None:
-    """Strangers do not vote."""
+    """Non-members do not vote."""
     assert is_majority(Membership((1, 2, 3)), replicas) is expected
 
 

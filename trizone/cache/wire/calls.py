@@ -27,7 +27,7 @@ METHODS = {
 }
 """The name of each method, and the number of its arguments."""
 
-STRANGER_SIZE_MAX = 32 << 10
+UNAUTHENTICATED_SIZE_MAX = 32 << 10
 """Bytes of a call before authentication: room for a signature with a session token."""
 
 SIZE_MAX = 17 << 20
@@ -55,7 +55,7 @@ class Calls:
         self._values: list[Any] = []
         self._operation, self._wanted = "", 0
         self.feed = self._reader.feed
-        self.limit(STRANGER_SIZE_MAX)
+        self.limit(UNAUTHENTICATED_SIZE_MAX)
 
     @property
     def held(self) -> int:
@@ -85,7 +85,7 @@ class Calls:
                 self._operation, count = METHODS[value]
                 self._wanted = 2 + count
             if len(values) == self._wanted:
-                if self._operation == "Authorize" and self._reader.size > STRANGER_SIZE_MAX:  # a session keeps it
+                if self._operation == "Authorize" and self._reader.size > UNAUTHENTICATED_SIZE_MAX:  # sessions keep it
                     raise WireError("its signature is too large")
                 self._values, self._wanted = [], 0
                 return DaxCall(self._operation, values[2:])

@@ -27,7 +27,7 @@ from trizone.handlers import attachment
 from trizone.handlers.attachment import MappingOptions, function_of, table_of
 from trizone.handlers.threads import in_daemon_thread
 
-LOOK_S: Final = 1.0
+POLL_INTERVAL_S: Final = 1.0
 SILENT_S: Final = 5.0
 _MISSING: Final = "ResourceNotFoundException"
 _PAUSED: Final = "Delivery pauses: no checkpoint can be saved, as on full disks; see trizone status."
@@ -52,7 +52,7 @@ class Follower:
         self.mapping: dict[str, Any] = {}
         self._wanted, self._router, self._hosts, self._display = wanted, router, hosts, display
         self._client = MappingClient(router)
-        self._trouble = ""
+        self._last_error = ""
 
     async def attach(self) -> str:
         """Find, update or create the mapping, and say how it begins. Raises ApiError and CommandError."""
@@ -85,8 +85,8 @@ class Follower:
                 await tasks.stop(running)
                 await consumer.close()
             while not (start := await self._tolerantly(self._follow)):  # noqa: ASYNC110 (the cluster sends no event)
-                await asyncio.sleep(LOOK_S)
-            self._trouble = ""
+                await asyncio.sleep(POLL_INTERVAL_S)
+            self._last_error = ""
             self._display.say(f"Following the table {self._wanted.table} with mapping {self.mapping['UUID']}. {start}")
 
     # --- finding the mapping ---
@@ -153,9 +153,9 @@ class Follower:
         while True:
             if running.done():
                 tasks.unwrap(running.result())
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
             else:
-                await asyncio.wait([running], timeout=LOOK_S)
+                await asyncio.wait([running], timeout=POLL_INTERVAL_S)
             if await self._tolerantly(partial(self._look, host, consumer)):
                 return
 
@@ -207,10 +207,10 @@ class Follower:
                 self._report(f"The cluster at {self._router.endpoint} is unavailable; waiting until it is back.")
             return None
 
-    def _report(self, trouble: str) -> None:
-        if trouble != self._trouble:
-            self._trouble = trouble
-            self._display.say(trouble or "Delivering again.")
+    def _report(self, error_text: str) -> None:
+        if error_text != self._last_error:
+            self._last_error = error_text
+            self._display.say(error_text or "Delivering again.")
 
     def _host(self, uuid: str) -> Host:
         async def send(method: str, body: bytes) -> bytes:

@@ -10,11 +10,11 @@ from trizone.cluster.net.transport import Transport
 from trizone.cluster.wire import node_pb2
 
 METHOD: Final = "Admin/RollCall"
-CALL_SECONDS: Final = 1.0
+CALL_TIMEOUT_S: Final = 1.0
 
 
 async def report_failure(transport: Transport, members: Iterable[str], failure: node_pb2.RollCall) -> None:
     """Tell the members that answer why this process stops, for `trizone status`."""
     message = failure.SerializeToString()
-    calls = (transport.call(address, METHOD, message, CALL_SECONDS) for address in members)
+    calls = (transport.call(address, METHOD, message, CALL_TIMEOUT_S) for address in members)
     await asyncio.gather(*calls, return_exceptions=True)

@@ -19,9 +19,9 @@ PATH = "/trizone/status"
 REGIONS_PATH = "/trizone/regions"
 """Where a router serves a survey of its region's replicators."""
 QUICK_PATH = "/trizone/status/quick"
-"""The same as `PATH`, but a node has only `QUICK_ANSWER_S`, so that a frozen one does not delay a live view."""
-ANSWER_S = 2.0
-QUICK_ANSWER_S = 0.3
+"""The same as `PATH`, but a node has only `QUICK_TIMEOUT_S`, so that a frozen one does not delay a live view."""
+TIMEOUT_S = 2.0
+QUICK_TIMEOUT_S = 0.3
 
 
 class Survey(msgspec.Struct, frozen=True):
@@ -58,14 +58,14 @@ async def take_survey(
     region: str,
     auto_admins: Sequence[str],
     seeds: Collection[str],
-    node_answer_s: float = ANSWER_S,
+    node_timeout_s: float = TIMEOUT_S,
 ) -> Survey:
     """Ask `auto_admins`, the storage nodes at `seeds`, and the other nodes that the catalog names."""
     to_admin = admin_pb2.StatusRequest(cluster_id=cluster_id).SerializeToString()
     to_node = node_pb2.CatalogRequest(cluster_id=cluster_id).SerializeToString()
     from_admins, from_nodes = await asyncio.gather(
         _call_all(transport, auto_admins, "Admin/Status", to_admin),
-        _call_all(transport, seeds, "Node/Status", to_node, node_answer_s),
+        _call_all(transport, seeds, "Node/Status", to_node, node_timeout_s),
     )
     replies = {address: admin_pb2.StatusReply.FromString(answer) for address, answer in from_admins.items()}
     catalog = _newest(reply.catalog for reply in replies.values())
@@ -74,7 +74,7 @@ async def take_survey(
         catalog = _newest([catalog, *map(common_pb2.CatalogUpdate.FromString, copies.values())])
     answered = {node_pb2.Report.FromString(answer).node.node for answer in from_nodes.values()}
     others = {node.address for node in catalog.nodes if not node.removed and node.node not in answered} - set(seeds)
-    from_nodes |= await _call_all(transport, others, "Node/Status", to_node, node_answer_s)
+    from_nodes |= await _call_all(transport, others, "Node/Status", to_node, node_timeout_s)
     catalog.ClearField("users")
     members = {address: _member_only(replies[address]) if address in replies else None for address in auto_admins}
     return Survey(region, catalog.SerializeToString(), list(from_nodes.values()), members)
@@ -104,13 +104,13 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
 
 
 async def _call_all(
-    transport: Transport, addresses: Collection[str], method: str, message: bytes, answer_s: float = ANSWER_S
+    transport: Transport, addresses: Collection[str], method: str, message: bytes, timeout_s: float = TIMEOUT_S
 ) -> dict[str, bytes]:
     """The answers by address. An empty answer, which a process of another cluster gives, counts as none."""
 
     async def call(address: str) -> bytes:
         try:
-            return await transport.call(address, method, message, answer_s)
+            return await transport.call(address, method, message, timeout_s)
         except (TransportError, OSError):
             return b""
 

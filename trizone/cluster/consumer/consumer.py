@@ -128,7 +128,7 @@ class _Lineage:
         term, cursor = self._term, self._term.cursor
         while True:
             self._one_ended.clear()
-            listing = await term.patiently(term.host.shards)
+            listing = await term.with_retries(term.host.shards)
             listed, has_begun = {shard.id: shard.parent for shard in listing.shards}, bool(cursor.positions)
             finished = {shard for shard, position in cursor.positions.items() if position == FINISHED}
             cursor.update(listing.shards)

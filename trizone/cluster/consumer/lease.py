@@ -24,7 +24,7 @@ from trizone.dynamo.triggers.progress import MappingProgress
 RENEW_S: Final = 2.0
 HELD_S: Final = 5.0
 TAKEOVER_S: Final = 6.0
-LOOK_S: Final = 1.0
+POLL_INTERVAL_S: Final = 1.0
 RETRY_S: Final = 0.25
 
 _log = logging.getLogger(__name__)
@@ -52,7 +52,7 @@ class Lease:
                     self._version = stored.version
                     if await self._save(stored, self._owner, holder=""):
                         return stored
-            await asyncio.sleep(self._until_tick(LOOK_S))
+            await asyncio.sleep(self._until_tick(POLL_INTERVAL_S))
 
     async def keep(self, progress: Callable[[], MappingProgress]) -> None:
         """Save the progress when it is wanted or due. Returns once the lease is lost."""

@@ -84,7 +84,7 @@ class ShardWorker:
                 seconds = min(seconds, max(0, closes_ms - term.now_ms()) / 1000)
             if not self._head_ms:
                 await self._read()
-            elif await term.patiently(partial(term.host.wait, self._shard, self._next, seconds)):
+            elif await term.with_retries(partial(term.host.wait, self._shard, self._next, seconds)):
                 self._head_ms = 0
             else:
                 self._head_ms = term.now_ms()
@@ -100,7 +100,7 @@ class ShardWorker:
     async def _read(self) -> None:
         term = self._term
         began_ms = term.now_ms()
-        page = await term.patiently(partial(term.read, self._shard, self._next))
+        page = await term.with_retries(partial(term.read, self._shard, self._next))
         self._hold(_size(page.records))
         records = await term.filtered(page.records)
         self._hold(_size(records) - _size(page.records))
@@ -176,7 +176,7 @@ class ShardWorker:
         term, window = self._term, self._window
         members = {} if window is None else window.members(is_final=not delivery.records)
         batch = RecordBatch(self._mapping, self._shard, delivery.records, members)
-        faults = await term.patiently(term.host.injected) if self._is_faulty else InjectedFaults()
+        faults = await term.with_retries(term.host.injected) if self._is_faulty else InjectedFaults()
         if faults.delay_s:
             await asyncio.sleep(faults.delay_s)
         outcome = await term.call(batch)
@@ -184,7 +184,7 @@ class ShardWorker:
 
     async def _store(self, failure: Failure) -> None:
         """Before the checkpoint may pass its records."""
-        await self._term.patiently(partial(self._term.host.add_failure, failure))
+        await self._term.with_retries(partial(self._term.host.add_failure, failure))
         self._term.dropped += failure.size
         self._term.failures += 1
         self._term.note_error(failure.error or "Records were older than the mapping's maximum age")

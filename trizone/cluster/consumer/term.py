@@ -115,7 +115,7 @@ class Term:
         else:
             self._problems.pop(who, None)
 
-    async def patiently(self, request: Callable[[], Awaitable[T]]) -> T:
+    async def with_retries(self, request: Callable[[], Awaitable[T]]) -> T:
         """The host's answer, however many tries that takes."""
         pause_s = PAUSE_MIN_S
         try:

@@ -15,7 +15,7 @@ from trizone.cluster.runtime.clock import Clock, real_clock
 from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, Settings
 
-CALL_S: Final = 3.0
+CALL_TIMEOUT_S: Final = 3.0
 STATE_KEPT_S: Final = 0.5
 """Unwrapping the keys of many tables asks for the state of their master key only once in this time."""
 REFUSALS: Final = (DISABLED, NOT_FOUND, INVALID_STATE, ACCESS_DENIED, "InvalidKeyUsageException", "InvalidArnException")
@@ -108,7 +108,7 @@ class KmsService:
         path = f"{client.prefix}/"
         headers = signed_headers(self._signing_key, real_clock(self._clock).wall(), "POST", path, headers, body)
         try:
-            answer = await client.request("POST", path, headers, body, CALL_S)
+            answer = await client.request("POST", path, headers, body, CALL_TIMEOUT_S)
             if answer.status == 200:
                 return msgspec.json.decode(answer.body, type=shape)
         except HttpError as error:

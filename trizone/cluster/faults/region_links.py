@@ -30,8 +30,8 @@ from trizone.cluster.security.access import REGIONS, REPLICATOR, may_call
 
 LATENCY: Final = f"{REGIONS}Latency"
 """Answers with the serving region's latency in seconds, as text."""
-ASK_PAUSE_S: Final = 0.1
-ASK_S: Final = 1.0
+RETRY_INTERVAL_S: Final = 0.1
+CALL_TIMEOUT_S: Final = 1.0
 IN_FLIGHT_BYTES_MAX: Final = 16 << 20
 """In each direction of a stream. At 40 ms this allows 800 MB a second."""
 MESSAGE_BYTES: Final = 128
@@ -141,10 +141,10 @@ class RegionLinks:
     async def _ask(self, address: str) -> None:
         while self._latency_s:
             try:
-                self._added_there_s[address] = float(await self._transport.call(address, LATENCY, b"", ASK_S))
+                self._added_there_s[address] = float(await self._transport.call(address, LATENCY, b"", CALL_TIMEOUT_S))
             except TransportError:  # it is down, or allows no faults
                 self._added_there_s[address] = 0.0
-            await asyncio.sleep(ASK_PAUSE_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
 
 class _InFlight:

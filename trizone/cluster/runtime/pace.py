@@ -13,7 +13,7 @@ BUSY_SHARE: Final = 4
 """The slow-down factor while clients write."""
 BUSY_EVENTS: Final = 20
 """Flushes or requests per second that indicate client load rather than housekeeping."""
-LOOK_SECONDS: Final = 0.25
+SAMPLE_INTERVAL_S: Final = 0.25
 
 
 class LoadDetector:
@@ -30,7 +30,7 @@ class LoadDetector:
     def __call__(self) -> bool:
         """Whether there was load in the last quarter second, or since the last call if that is longer."""
         now = self._clock.boottime()
-        if (passed := now - self._seen_at) >= LOOK_SECONDS:
+        if (passed := now - self._seen_at) >= SAMPLE_INTERVAL_S:
             events = self._events()
             self._busy = events - self._seen > self._per_second * passed
             self._seen, self._seen_at = events, now

@@ -36,7 +36,7 @@ class JournalApplier:
         log: JournalLog,
         applied: Callable[[regions_pb2.JournalEntry], None],
     ) -> None:
-        self.trouble = ""
+        self.error = ""
         """Why the last attempt failed."""
         self._context, self._table, self._log, self._applied = context, table, log, applied
         self._cache: deque[Entry] = deque()  # the latest committed entries
@@ -111,9 +111,9 @@ class JournalApplier:
         except (StalePlanError, NotInRegionError):
             return False
         except ApiError as error:
-            self.trouble = f"the table takes no writes: {error.message}"
+            self.error = f"the table takes no writes: {error.message}"
             return False
-        self.trouble = ""
+        self.error = ""
         return True
 
 

@@ -116,7 +116,7 @@ class OwnedJournal:
         self.open: OpenJournal | None = None
         self._context, self._links = context, links
         self._calls: list[StrongCall] = []
-        self._trouble = ""
+        self._error = ""
         self._led_at = self._trimmed_at = context.clock.boottime()
         self._last_then = 0  # the end of the log at `_trimmed_at`
         self._changed = asyncio.Event()
@@ -135,7 +135,7 @@ class OwnedJournal:
     @property
     def refusal(self) -> str:
         """Why no call can succeed now."""
-        if self._trouble == LOST:
+        if self._error == LOST:
             return LOST
         if self.journal.state == "FORCED":
             return DISSOLVED
@@ -177,13 +177,13 @@ class OwnedJournal:
     def status(self) -> regions_pb2.JournalStatus:
         """For operators."""
         status = catalog_status(self.table, standby=False)
-        status.trouble = self._trouble or self.refusal
+        status.trouble = self._error or self.refusal
         if (opened := self.open) is not None:
             core, log = opened.voter.core, opened.log
             status.leader, status.epoch = opened.voter.leader, core.epoch
             status.kept, status.unapplied = core.last_position + 1 - core.first_position, core.commit - log.applied
             status.silent.extend(opened.voter.silent)
-            status.trouble = status.trouble or opened.applier.trouble or (NO_ROOM if opened.voter.lacks_room else "")
+            status.trouble = status.trouble or opened.applier.error or (NO_ROOM if opened.voter.lacks_room else "")
             status.writes, status.conflicts = opened.writer.writes, opened.writer.conflicts
         return status
 
@@ -194,12 +194,12 @@ class OwnedJournal:
                 try:
                     if self.journal.state == "FORCED":
                         await self._go_on_alone()
-                    elif self.journal.voters and self._trouble != LOST:
+                    elif self.journal.voters and self._error != LOST:
                         await self._serve()
                 except ApiError as error:
-                    self._trouble = f"The journal's copy cannot be written: {error.message}"
+                    self._error = f"The journal's copy cannot be written: {error.message}"
                     _log.info("the journal of %s starts over: %s", self.table.name, error.message)
-                await asyncio.sleep(PAUSE_SECONDS if self._trouble else PAUSE_SECONDS / 5)
+                await asyncio.sleep(PAUSE_SECONDS if self._error else PAUSE_SECONDS / 5)
         finally:
             for call in self._calls:
                 call.give_up("The table's journal has moved or ended")
@@ -209,10 +209,10 @@ class OwnedJournal:
         store = await JournalStore.claim(context, journal.id)
         if store is None or store.head.voter != journal.voters[journal.regions.index(context.settings.region)]:
             _log.error("table %s: %s", self.table.name, LOST)
-            self._trouble = LOST
+            self._error = LOST
             return
         opened = self.open = OpenJournal(context, self.table, store, self._links)
-        self._trouble = ""
+        self._error = ""
         try:
             for call in self._calls:
                 opened.writer.add(call)

@@ -116,7 +116,7 @@ class JournalVoter:
             contact=self._contact,
             memory_bytes=MEMORY_BYTES,
         )
-        self._patience = self.core.election_timeout()
+        self._election_timeout_s = self.core.election_timeout()
         self._admission: tuple[int, JournalAdmission] | None = None
         self._held: dict[int, regions_pb2.JournalEntry] = {}  # until a new leader may write
         self._leader_durable = (0, 0)  # epoch and position
@@ -152,8 +152,8 @@ class JournalVoter:
             self._perform(core.elections.check_quorum(now))
         elif not core.epoch and core.replica == self._journal.voters[0]:
             self._perform(core.elections.stand(now))  # a new journal need not wait for a timeout
-        elif core.stand_at is None and now - max(self._contact.heard_at, core.followed_at) > self._patience:
-            self._patience = core.election_timeout()
+        elif core.stand_at is None and now - max(self._contact.heard_at, core.followed_at) > self._election_timeout_s:
+            self._election_timeout_s = core.election_timeout()
             self._perform(core.elections.stand(now))
         self._perform(core.tick(now))
         if core.leading is not None:

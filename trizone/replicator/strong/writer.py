@@ -74,7 +74,7 @@ class _Submission:
     others: list[StrongCall] = field(default_factory=list)
     size: int = 0
     sent_at: float = 0.0
-    patience: float = RESEND_SECONDS
+    resend_timeout_s: float = RESEND_SECONDS
     is_committed: bool = False
 
 
@@ -121,10 +121,10 @@ class JournalWriter:
         """Send the submissions again, or only those that are overdue."""
         now = self._context.clock.boottime()
         for submission in list(self._submitted.values()):
-            if not submission.is_committed and (at_once or now - submission.sent_at >= submission.patience):
+            if not submission.is_committed and (at_once or now - submission.sent_at >= submission.resend_timeout_s):
                 submission.sent_at = now
                 if submission.size > SMALL_BATCH_BYTES and not at_once:
-                    submission.patience *= 2  # copies must not fill a slow stream
+                    submission.resend_timeout_s *= 2  # copies must not fill a slow stream
                 self._submit(submission.entry)
 
     def committed(self, entry: regions_pb2.JournalEntry) -> None:

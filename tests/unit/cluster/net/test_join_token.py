@@ -74,9 +74,9 @@ async def test_regions_have_a_secret_of_their_own(transports: list[GrpcTransport
     )
     assert await transports[1].call(server.address, "Regions/Exchange", b"x", 5) == b"x"
     assert await transports[2].call(server.address, "Node/Status", b"x", 5) == b"x"
-    for stranger, method in ((transports[1], "Node/Status"), (transports[2], "Regions/Exchange")):
+    for foreign, method in ((transports[1], "Node/Status"), (transports[2], "Regions/Exchange")):
         with pytest.raises(TransportError, match="it has not the join token"):
-            await stranger.call(server.address, method, b"x", 5)
+            await foreign.call(server.address, method, b"x", 5)
 
 
 def test_a_proof_is_good_for_its_method_only() -> None:

@@ -69,7 +69,9 @@ async def test_a_ticket_lets_one_stream_in(server: tuple[LocalServer, asyncio.Qu
         struct.pack("<I", 0xFFFFFFFF),
     ],
 )
-async def test_strangers_are_hung_up_on(server: tuple[LocalServer, asyncio.Queue[LocalStream]], said: bytes) -> None:
+async def test_unauthenticated_clients_are_disconnected(
+    server: tuple[LocalServer, asyncio.Queue[LocalStream]], said: bytes
+) -> None:
     assert await _answer_to(server[0], said) == b""
     assert server[1].empty()
 

@@ -121,15 +121,15 @@ async def test_certificates_of_others_do_not_get_in(
     authority: Authority, transports: list[GrpcTransport], tmp_path: Path
 ) -> None:
     server = await _serving(authority.transport("storagenode"), transports)
-    stranger = Authority(tmp_path / "other")
+    foreign = Authority(tmp_path / "other")
     half = authority.files("router", name="half")
-    of_stranger = stranger.files("router")
+    foreign_files = foreign.files("router")
     # One that trusts our authority but shows a certificate of its own, and one of another cluster's authority.
-    both = bundle(tmp_path / "both.pem", half.authorities, of_stranger.authorities)
-    mixed = TlsFiles(of_stranger.certificate, of_stranger.key, both)
+    both = bundle(tmp_path / "both.pem", half.authorities, foreign_files.authorities)
+    mixed = TlsFiles(foreign_files.certificate, foreign_files.key, both)
     for caller in (
-        stranger.transport("router"),
-        GrpcTransport(Security("", stranger.credentials(mixed, "router"))),
+        foreign.transport("router"),
+        GrpcTransport(Security("", foreign.credentials(mixed, "router"))),
         Authority(tmp_path / "third", "another-cluster").transport("router"),
     ):
         transports.append(caller)

@@ -41,11 +41,11 @@ def test_large_bodies_are_read_in_turn_and_smaller_ones_pass():
     assert [(len(each.body), each.waited) for each in client.received] == [(5, 0), (MIB, 0), (MIB, 1.5)]
 
 
-@pytest.mark.parametrize("trouble", ["stalls", "leaves"])
-def test_a_client_that_does_not_send_its_body_loses_its_room(trouble):
+@pytest.mark.parametrize("failure", ["stalls", "leaves"])
+def test_a_client_that_does_not_send_its_body_loses_its_room(failure):
     client = Client(bodies_max=8 * MIB)
     (first, _), (_, waiting) = connect(client, LARGE[:FIRST]), connect(client, LARGE[:FIRST])
-    if trouble == "leaves":
+    if failure == "leaves":
         first.connection_lost(None)
     else:
         client.pass_time(2)

@@ -18,8 +18,8 @@ from trizone.storagenode.replicas.links import (
     BATCH_BYTES,
     CONTROL_METHOD,
     PARTITIONS_PER_TURN,
+    REPLY_TIMEOUT_S,
     SILENT_SECONDS,
-    UNANSWERED_SECONDS,
     PeerLink,
 )
 
@@ -179,7 +179,7 @@ async def test_a_lane_whose_batch_got_lost_is_connected_anew() -> None:
     async with linked(replica, lambda: now) as (link, pipe):
         link.wake(cast("Any", replica), THEIRS)
         await pipe.next_appends()
-        now = UNANSWERED_SECONDS
+        now = REPLY_TIMEOUT_S
         link.beat()
         assert not pipe.closed.is_set()
         now += 0.01
@@ -194,7 +194,7 @@ async def test_an_answered_lane_is_left_alone() -> None:
         pipe.answer((await pipe.next_appends()).sequence, ACCEPTED)
         async with asyncio.timeout(5):
             await replica.news.wait()
-        now = 10 * UNANSWERED_SECONDS
+        now = 10 * REPLY_TIMEOUT_S
         link.beat()
         assert not pipe.closed.is_set()
 

@@ -18,7 +18,7 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
-from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, LOOK_SECONDS, LoadDetector, Pace
+from trizone.cluster.runtime.pace import BUSY_EVENTS, BUSY_SHARE, HURRY, SAMPLE_INTERVAL_S, LoadDetector, Pace
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import replication_pb2
@@ -502,8 +502,8 @@ def test_pace_leaves_most_to_clients_while_they_write() -> None:
         pace = Pace(1000, clock, asyncio.sleep, lambda: False, busy)
         assert not busy()
         for per_second, share in ((2 * BUSY_EVENTS, BUSY_SHARE), (BUSY_EVENTS // 2, 1)):
-            await asyncio.sleep(LOOK_SECONDS)
-            flushes += int(per_second * LOOK_SECONDS)
+            await asyncio.sleep(SAMPLE_INTERVAL_S)
+            flushes += int(per_second * SAMPLE_INTERVAL_S)
             began = loop.time()
             await pace.take(100)
             assert loop.time() - began == pytest.approx(0.1 * share)

@@ -72,7 +72,7 @@ def _second(action=None, single_round_id=0, **options):
     return request
 
 
-OBSTACLES = {
+UNUSUAL_MEMBERS = {
     "failed condition": (None, _second(check("c", 1, PRESENT))),
     "same item": (None, _second(delete("b", 1))),
     "late": (None, _second(started_ms=NOW_MS - 60_001)),
@@ -84,9 +84,9 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize("applied", [False, True])
-@pytest.mark.parametrize("obstacle", OBSTACLES)
-def test_an_unusual_member_of_a_group_is_decided_as_if_it_had_come_alone(obstacle, applied):
-    leader, single, (earlier, second) = leader_with_an_item(), leader_with_an_item(), OBSTACLES[obstacle]
+@pytest.mark.parametrize("case", UNUSUAL_MEMBERS)
+def test_an_unusual_member_of_a_group_is_decided_as_if_it_had_come_alone(case, applied):
+    leader, single, (earlier, second) = leader_with_an_item(), leader_with_an_item(), UNUSUAL_MEMBERS[case]
     for each in leader, single:
         if earlier is not None:
             each.decide(earlier)

@@ -21,7 +21,7 @@ PLAIN: Final = "Plain values"
 TYPED: Final = "DynamoDB JSON"
 PIECE_LENGTH: Final = 100_000
 TEXT_LENGTH_MAX: Final = 8_000_000
-BROWSER_ANSWER_S: Final = 30.0
+BROWSER_TIMEOUT_S: Final = 30.0
 CHANGED: Final = "The item has changed since you opened it, so nothing was written. Reload shows its current version."
 
 
@@ -82,7 +82,7 @@ class ItemEditor:
         characters, fetched = f"[...getElement({self._editor.id}).editor.state.doc.toString()]", ""
         for start in range(0, TEXT_LENGTH_MAX, PIECE_LENGTH):
             code = f"{characters}.slice({start}, {start + PIECE_LENGTH}).join('')"
-            fetched += await self._editor.client.run_javascript(code, timeout=BROWSER_ANSWER_S)
+            fetched += await self._editor.client.run_javascript(code, timeout=BROWSER_TIMEOUT_S)
             if len(fetched) < start + PIECE_LENGTH:
                 self._editor.value = fetched
                 return

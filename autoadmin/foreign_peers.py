@@ -9,8 +9,8 @@ LOGGED_MAX = 1_000
 _log = logging.getLogger(__name__)
 
 
-class Strangers:
-    """Each is logged only once, because it retries forever."""
+class ForeignPeers:
+    """Detects peers from another cluster. It logs each only once, because such a peer retries forever."""
 
     def __init__(self, cluster_id: str) -> None:
         self._own = cluster_id

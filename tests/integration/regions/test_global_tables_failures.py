@@ -1,4 +1,4 @@
-"""Global tables in trouble: links that are down, replicators that die, items that differ, clocks that are wrong."""
+"""Global tables under failures: links that are down, replicators that die, items that differ, clocks that are wrong."""
 
 from __future__ import annotations
 
