@@ -20,7 +20,7 @@ from bench.harness.server import megabytes, started_cluster
 from trizone.client import connect
 from trizone.cluster.catalog.jobs import JOBS
 from trizone.cluster.catalog.topology import Partition
-from trizone.router.admin.commands import AdminConnection, SplitPartition, follow_job
+from trizone.cluster.clients.commands import AdminConnection, SplitPartition, follow_job
 
 TABLE = "splits"
 PAUSE_S_MAX = 0.3

@@ -12,6 +12,7 @@ from importlib import import_module
 
 from trizone.cluster.archive.keys import Unlock, unlock_with
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.net.advertise import advertised
 from trizone.cluster.net.listener import Listener, bind
@@ -30,7 +31,6 @@ from trizone.cluster.wire import common_pb2
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.command_routes import command_routes
-from trizone.router.admin.commands import AdminConnection
 from trizone.router.admin.dax_route import cache_user, dax_route
 from trizone.router.admin.hot_keys import HotKeyReader
 from trizone.router.admin.policy_watch import watch_policies

@@ -14,12 +14,12 @@ from playwright.sync_api import Page
 
 from bench.harness.browser import chromium, running_console, visit
 from bench.harness.server import started_cluster
-from trizone.cli.table_files.schema import Schema, create_table
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.console.model import forms
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
+from trizone.loading.schema import Schema, create_table
 
 IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280", "faults-light-1280"}
 IN_DOCS |= {"lab-light-1280"}

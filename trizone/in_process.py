@@ -307,7 +307,7 @@ class Cluster:
     def _load_seed(self) -> None:
         if self._seed is None:
             return
-        from trizone.cli.table_loading.seeding import load_seed
+        from trizone.loading.seeding import load_seed
 
         with contextlib.closing(self._router_client()) as client:
             try:

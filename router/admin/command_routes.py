@@ -9,11 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.cluster.catalog.splits import SPLIT_METHOD
-from trizone.cluster.security.access import ROUTER, may_call
-from trizone.cluster.security.sigv4 import Request
-from trizone.dynamo.errors import ApiError, validation
-from trizone.router.access.guard import Guard
-from trizone.router.admin.commands import (
+from trizone.cluster.clients.commands import (
     PATH,
     AdminCommand,
     AdminConnection,
@@ -24,6 +20,10 @@ from trizone.router.admin.commands import (
     ThrottleTable,
     Throttling,
 )
+from trizone.cluster.security.access import ROUTER, may_call
+from trizone.cluster.security.sigv4 import Request
+from trizone.dynamo.errors import ApiError, validation
+from trizone.router.access.guard import Guard
 from trizone.router.admin.routes import AdminRoute, refuse_web_pages
 from trizone.router.http.messages import HttpRequest
 

@@ -11,7 +11,7 @@ from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.real_cluster import until
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import version_at
-from trizone.cli.cluster_backups.verify import ArchiveCheck
+from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.objects.folder import FolderStore
 

@@ -20,7 +20,7 @@ from tests.chaos.harness.replicas import differing_replicas
 from tests.chaos.harness.report import Report
 from tests.support.launching import finished
 from trizone.client import connect
-from trizone.router.admin.commands import ManageNodes, NodeStatus
+from trizone.cluster.clients.commands import ManageNodes, NodeStatus
 
 SEED = 20_262
 WRITERS = 6

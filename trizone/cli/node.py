@@ -64,7 +64,7 @@ def _recover(arguments: argparse.Namespace) -> int:
 
 def _manage(arguments: argparse.Namespace) -> int:
     from trizone.cli.report import show_nodes
-    from trizone.router.admin.commands import ManageNodes
+    from trizone.cluster.clients.commands import ManageNodes
 
     command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
     nodes, note = connect(locate(arguments)).run(command)

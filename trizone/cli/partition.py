@@ -6,11 +6,11 @@ import argparse
 import json
 from typing import TYPE_CHECKING
 
-from trizone.cli.table_files.progress import clear_progress, replace_line, warn
 from trizone.client import connect
 from trizone.client.target import add_target, locate
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between
+from trizone.local.progress import clear_progress, replace_line, warn
 from trizone.local.terminal import printable, progress_bar
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def add_partition_commands(commands: argparse._SubParsersAction[Parser]) -> None
 
 def _split(arguments: argparse.Namespace) -> int:
     from trizone.cluster.catalog.splits import SplitDetail
-    from trizone.router.admin.commands import SplitPartition
+    from trizone.cluster.clients.commands import SplitPartition
 
     command, client = (
         SplitPartition(arguments.table, _key(arguments.at), arguments.partition),

@@ -7,10 +7,10 @@ import time
 from typing import Any
 
 from trizone.client.cluster_client import ClusterClient
+from trizone.cluster.clients.commands import DetachTable
 from trizone.errors import CommandError
 from trizone.local.terminal import printable
 from trizone.replicator.strong.journal import DISSOLVED
-from trizone.router.admin.commands import DetachTable
 
 POLL_S = 0.2
 GOES_ON = "The table is being detached, and takes no writes until a replicator has finished that."

@@ -13,7 +13,7 @@ from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
 
 if TYPE_CHECKING:
-    from trizone.router.admin.commands import NodeStatus
+    from trizone.cluster.clients.commands import NodeStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),

@@ -105,7 +105,7 @@ def _options(arguments: argparse.Namespace, region: str) -> ServerOptions:
 
 def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: RouterClient) -> None:
     """Deploy the stack and load the seed. Only the first cluster's progress is printed."""
-    from trizone.cli.table_files.progress import warn
+    from trizone.local.progress import warn
 
     report = (lambda _: None) if next(clusters) else warn
     if arguments.stack:
@@ -113,7 +113,7 @@ def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: Rou
 
         deploy_at_start(client, arguments, report)
     if arguments.seed:
-        from trizone.cli.table_loading.seeding import load_seed
+        from trizone.loading.seeding import load_seed
 
         load_seed(client, arguments.seed, report)
 

@@ -18,7 +18,7 @@ with without_garbage_collection():
 
 
 def _load_seed(seed: str, client: RouterClient) -> None:
-    from trizone.cli.table_loading.seeding import load_seed
+    from trizone.loading.seeding import load_seed
 
     load_seed(client, Path(seed), lambda _: None)
 

@@ -35,7 +35,7 @@ def add_throttle_actions(actions: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _switch(arguments: argparse.Namespace) -> int:
-    from trizone.router.admin.commands import Throttling
+    from trizone.cluster.clients.commands import Throttling
 
     mode, tables = connect(locate(arguments)).run(Throttling(arguments.mode))
     print(f"Throttling: {mode}", *sorted(f"Table {name}: {switch}" for name, switch in tables.items()), sep="\n")
@@ -43,7 +43,7 @@ def _switch(arguments: argparse.Namespace) -> int:
 
 
 def _switch_table(arguments: argparse.Namespace) -> int:
-    from trizone.router.admin.commands import ThrottleTable
+    from trizone.cluster.clients.commands import ThrottleTable
 
     is_throttled = connect(locate(arguments)).run(ThrottleTable(arguments.table, arguments.mode))
     print(f"Throttling is {'on' if is_throttled else 'off'} for table {arguments.table}.")

@@ -21,6 +21,7 @@ from trizone.client.users import UsersClient, key_file_of
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.commands import AdminCommand, AdminConnection, follow_job
 from trizone.cluster.clients.survey import PATH, Survey, take_survey
 from trizone.cluster.net.advertise import advertised
 from trizone.cluster.runtime.random_source import SystemRandom
@@ -35,7 +36,6 @@ from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError, SetupError, UnreachableError
 from trizone.local.data_directory import DataDirectory, RunFile, clusters_in, running_cluster
-from trizone.router.admin.commands import AdminCommand, AdminConnection, follow_job
 
 KINDS: tuple[type[Settings], ...] = (RouterSettings, StorageNodeSettings, AutoAdminSettings, ReplicatorSettings)
 _Result = TypeVar("_Result")
@@ -152,7 +152,7 @@ class ClusterClient:
         return status_of(endpoint, survey)
 
     def run(self, command: AdminCommand[_Result]) -> _Result:
-        """The result of one of `trizone.router.admin.commands`."""
+        """The result of one of `trizone.cluster.clients.commands`."""
         return self.router.run(command) if isinstance(self.target, Endpoint) else self.with_admin(command.run)
 
     def follow_job(self, job_id: str, progress: Callable[[Job], None]) -> Job:

@@ -19,6 +19,8 @@ import orjson
 
 from trizone.client.server_routes import CLOCK_PATH, RESET_PATH
 from trizone.client.target import Endpoint
+from trizone.cluster.clients.commands import PATH as COMMANDS_PATH
+from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
 from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
@@ -28,8 +30,6 @@ from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.errors import MAY_REPEAT, ApiError, unavailable, validation
 from trizone.errors import AccessError, ClientError, RefusedError, SetupError, UnreachableError
 from trizone.local.terminal import printable
-from trizone.router.admin.commands import PATH as COMMANDS_PATH
-from trizone.router.admin.commands import AdminCommand
 from trizone.router.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
 
 TIMEOUT_S: Final = 15.0

@@ -12,13 +12,13 @@ from typing import Any
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.clients.admin import raise_for_error
+from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found
 from trizone.errors import RefusedError, SetupError
-from trizone.router.admin.commands import AdminConnection
 
 TRIES = 5
 KEY_ID_BYTES = 10

@@ -7,7 +7,7 @@ import time
 from math import inf
 from typing import Final
 
-from trizone.cli.cluster_backups.copies import cluster_backups, open_archive
+from trizone.backup.copies import cluster_backups, open_archive
 from trizone.client import connect
 from trizone.console.model.backup_view import BackupList, ClusterBackup
 from trizone.console.session import ConsoleSession

@@ -8,7 +8,6 @@ import os
 from collections.abc import Sequence
 from typing import Final
 
-from trizone.cli.table_files.schema import schema_of
 from trizone.client.cluster_client import ClusterClient
 from trizone.client.mappings import MappingClient
 from trizone.client.replicators import links_through
@@ -20,6 +19,7 @@ from trizone.console.model.table_view import TableDetails, create_request, with_
 from trizone.console.monitor import ClusterMonitor
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
+from trizone.loading.schema import schema_of
 
 CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")

@@ -17,6 +17,7 @@ from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.splits import SplitDetail
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.clients.commands import AdminConnection, SplitPartition, ThrottleTable, follow_job
 from trizone.cluster.encryption.key_ring import key_ring_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import StoppedNodes
@@ -32,7 +33,6 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.user import User
 from trizone.errors import CommandError
 from trizone.router.access.credentials import KnownKey
-from trizone.router.admin.commands import AdminConnection, SplitPartition, ThrottleTable, follow_job
 from trizone.router.http.buffers import UnsentReplies
 from trizone.router.service import Router
 from trizone.storagenode.faults import NodeFaults

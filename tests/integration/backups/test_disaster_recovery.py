@@ -13,7 +13,7 @@ from tests.integration.backups.calls import back_up, contents, put, refusal
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.support.launching import eventually, running
 from trizone.__main__ import main
-from trizone.cli.cluster_backups import restore
+from trizone.backup import restore
 
 pytestmark = pytest.mark.timeout(240)
 

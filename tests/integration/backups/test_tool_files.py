@@ -12,10 +12,10 @@ from openpyxl import Workbook
 
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cli.table_loading.seeding import SeedClient, load_seed
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
+from trizone.loading.seeding import SeedClient, load_seed
 
 
 @pytest.fixture(scope="module")
@@ -120,7 +120,7 @@ def test_a_dump_of_several_tables(client, load, tmp_path, names, packing):
 
 def test_an_archive_beyond_the_limit_is_refused(load, tmp_path, monkeypatch):
     saved(tmp_path / "dump/items.json", item("a"))
-    monkeypatch.setattr("trizone.cli.table_files.archives.UNPACKED_BYTES_MAX", 5)
+    monkeypatch.setattr("trizone.loading.archives.UNPACKED_BYTES_MAX", 5)
     assert "unpack it yourself" in load(shutil.make_archive(str(tmp_path / "dump"), "zip", tmp_path, "dump"))[1]
 
 

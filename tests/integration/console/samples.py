@@ -1,8 +1,8 @@
 """Names and values that break careless quoting, and a table that has them."""
 
-from trizone.cli.table_files.schema import Schema, create_table
 from trizone.console.model import forms
 from trizone.dynamo.values import canonical_item
+from trizone.loading.schema import Schema, create_table
 
 DIGITS = "12345678901234567890123456789012345678"
 MARKUP = "<script>window.ran=1</script><img src=x onerror=window.ran=1>{{7*7}}`${window.ran=1}`"

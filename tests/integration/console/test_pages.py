@@ -12,9 +12,9 @@ from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, DIGITS, MARKUP, key, new_table, stored
 from tests.integration.console.user import choose, fill, press, section, submit, tab_to, upload, write_item
 from tests.support.launching import eventually, running
-from trizone.cli.table_files.schema import Schema, create_table
 from trizone.console.model import forms
 from trizone.faults import Faults
+from trizone.loading.schema import Schema, create_table
 
 LIVE = "/_nicegui_ws/socket.io/?EIO=4&transport="
 UPGRADE = {

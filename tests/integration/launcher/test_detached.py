@@ -18,10 +18,10 @@ from tests.support.launching import READY, eventually, finished, is_alive, isola
 from trizone.__main__ import main
 from trizone.client.cluster_client import ClusterClient
 from trizone.client.target import Endpoint, SettingsFiles
+from trizone.cluster.clients.commands import ManageNodes, SplitPartition, ThrottleTable
 from trizone.errors import ClientError
 from trizone.local.data_directory import DataDirectory
 from trizone.local.discovery import find_directory
-from trizone.router.admin.commands import ManageNodes, SplitPartition, ThrottleTable
 
 LONG_NAME = "orders." + "x" * 248
 

@@ -15,8 +15,8 @@ from trizone import Cluster
 from trizone.__main__ import main
 from trizone.client import connect
 from trizone.client.target import SettingsFiles, parse_endpoint
+from trizone.cluster.clients.commands import DetachTable, ManageNodes, Throttling
 from trizone.errors import AccessError, RefusedError, SetupError, UnreachableError
-from trizone.router.admin.commands import DetachTable, ManageNodes, Throttling
 
 WAYS = ("data", "port", "endpoint", "config", "config of a node", "remote")
 USERS = """

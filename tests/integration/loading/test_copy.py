@@ -14,9 +14,9 @@ import pytest
 from tests.support.samples.copied_table import fill, items_of, schema_in
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cli.table_loading.identity import identity_for, is_local
-from trizone.cli.table_loading.source import READS, CopySource
+from trizone.client.identity import identity_for, is_local
 from trizone.client.target import parse_endpoint
+from trizone.loading.copy_source import READS, CopySource
 
 KEYS = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
@@ -180,7 +180,7 @@ def test_which_hosts_are_local_and_the_region_in_a_host():
 )
 def test_only_dynamodb_itself_gets_the_sdks_credentials_unasked(url, looks_up, monkeypatch):
     """Nothing connects to these hosts."""
-    monkeypatch.setattr("trizone.cli.table_loading.identity._from_sdk", lambda *_: None)
+    monkeypatch.setattr("trizone.client.identity._from_sdk", lambda *_: None)
     assert (identity_for(parse_endpoint(url), None, None, None, aws=False) is None) == looks_up
 
 

@@ -14,10 +14,10 @@ import pytest
 from tests.support.launching import eventually, finished, running
 from trizone import Cluster
 from trizone.__main__ import parser
-from trizone.cli.table_loading.seeding import load_seed, seed_cluster
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
+from trizone.loading.seeding import load_seed, seed_cluster
 
 KEYS = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],

@@ -15,8 +15,8 @@ from tests.support.simulated.objects import MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.tiers import tiered
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.cli.cluster_backups.sources import TablePast, backups_of
-from trizone.cli.cluster_backups.verify import ArchiveCheck
+from trizone.backup.sources import TablePast, backups_of
+from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS, ArchivedPeriod

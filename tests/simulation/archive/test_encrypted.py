@@ -17,7 +17,7 @@ from tests.support.encrypted_tables import under
 from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.upkeep import Upkeep
-from trizone.cli.cluster_backups.verify import ArchiveCheck
+from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.records import BACKUPS

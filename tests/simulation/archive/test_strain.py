@@ -16,8 +16,8 @@ from trizone.autoadmin.archive.backups import BackupKeeper
 from trizone.autoadmin.archive.context import UPLOAD_WAIT_MAX_S, ArchiverContext
 from trizone.autoadmin.archive.forks import inherited_manifest
 from trizone.autoadmin.archive.writer import TableWriter
-from trizone.cli.cluster_backups.sources import TablePast, backup_choice, backups_of
-from trizone.cli.cluster_backups.verify import ArchiveCheck
+from trizone.backup.sources import TablePast, backup_choice, backups_of
+from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive import names
 from trizone.cluster.archive.catalog_copy import copy_of, latest_keys, read_latest
 from trizone.cluster.archive.encoding import encode_document

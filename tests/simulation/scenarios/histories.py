@@ -28,8 +28,8 @@ from tests.simulation.scenarios.scenario import Failed, started
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.objects import MemoryObjectStorage, MemoryObjectStore
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.cli.cluster_backups.sources import TablePast, backups_of
-from trizone.cli.cluster_backups.verify import ArchiveCheck
+from trizone.backup.sources import TablePast, backups_of
+from trizone.backup.verify import ArchiveCheck
 from trizone.cluster.archive.catalog_copy import copy_of, read_latest
 from trizone.cluster.archive.folder import TableFolder
 from trizone.cluster.archive.history import items_of

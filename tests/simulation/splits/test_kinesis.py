@@ -11,8 +11,8 @@ from tests.simulation.harness.linked_regions import EAST, TABLE, WEST
 from tests.simulation.harness.splitting_table import run_splitting
 from tests.support.fakes.kinesis import FakeKinesis
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.commands import _internal_table
 from trizone.cluster.features import Feature
-from trizone.router.admin.commands import _internal_table
 from trizone.router.triggers.endpoint import ServiceEndpoint
 from trizone.router.triggers.progress_table import PURPOSE
 from trizone.storagenode.space.disk_space import DiskSpace

@@ -15,9 +15,9 @@ import orjson
 import pytest
 from boto3.dynamodb.types import Binary
 
-from trizone.cli.backfill import paced_table
-from trizone.cli.backfill.changes import ChangePlanner, LackingInputError, UnconvertibleError, UnsafeTransformError
-from trizone.cli.backfill.checkpoint import (
+from trizone.backfill import paced_table
+from trizone.backfill.changes import ChangePlanner, LackingInputError, UnconvertibleError, UnsafeTransformError
+from trizone.backfill.checkpoint import (
     BackfillCheckpoint,
     BackfillSubject,
     ItemOutcome,
@@ -25,12 +25,12 @@ from trizone.cli.backfill.checkpoint import (
     decode_checkpoint,
     encode_checkpoint,
 )
-from trizone.cli.backfill.functions import FunctionTransform
-from trizone.cli.backfill.pacing import UnitBucket, page_limit
-from trizone.cli.backfill.plain_items import plain_item, typed_item
+from trizone.backfill.functions import FunctionTransform
+from trizone.backfill.pacing import UnitBucket, page_limit
+from trizone.backfill.plain_items import plain_item, typed_item
+from trizone.backfill.templates import TemplateTransform
 from trizone.cli.backfill.report import estimate_lines
-from trizone.cli.backfill.templates import TemplateTransform
-from trizone.cli.table_loading import client
+from trizone.client import endpoint_client as client
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.table import Index, KeySchema, Table
 from trizone.errors import CommandError

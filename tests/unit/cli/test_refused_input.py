@@ -5,14 +5,14 @@ import pytest
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cli.cluster_backups.backup import show_backups
-from trizone.cli.table_files.schema import schema_with_keys
+from trizone.backup.backup import show_backups
 from trizone.cluster.archive.catalog_copy import CATALOGS, copy_of
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.split_keys import cut_at
 from trizone.cluster.settings import AutoAdminSettings, SettingsError, check_settings
 from trizone.dynamo.errors import ApiError
-from trizone.router.admin.split_keys import cut_at
+from trizone.loading.schema import schema_with_keys
 
 
 @pytest.mark.parametrize(

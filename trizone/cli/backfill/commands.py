@@ -39,6 +39,6 @@ def add_backfill_command(actions: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _backfill(arguments: argparse.Namespace) -> int:
-    from trizone.cli.backfill.run import backfill
+    from trizone.backfill.run import backfill
 
     return backfill(arguments)

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import orjson
 
-from trizone.cli.backfill.changes import GuardedChange, key_text
-from trizone.cli.backfill.checkpoint import BackfillCheckpoint, Verdict
+from trizone.backfill.changes import GuardedChange, key_text
+from trizone.backfill.checkpoint import BackfillCheckpoint, Verdict
 from trizone.design.costs import Prices
 from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.table import Table

@@ -98,8 +98,8 @@ def _name(text: str) -> str:
 
 
 async def _run(arguments: argparse.Namespace) -> int:
-    from trizone.cli.cluster_backups import backup, restore
-    from trizone.cli.cluster_backups.copies import open_archive
+    from trizone.backup import backup, restore
+    from trizone.backup.copies import open_archive
 
     client = connect(locate(arguments))
     settings = client.router_settings

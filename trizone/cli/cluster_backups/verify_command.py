@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from trizone.cli.cluster_backups.copies import exact_time, open_archive
-from trizone.cli.cluster_backups.verify import ArchiveCheck, Finding, Report
+from trizone.backup.copies import exact_time, open_archive
+from trizone.backup.verify import ArchiveCheck, Finding, Report
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, Endpoint, SettingsFiles, locate
 from trizone.cluster.archive.catalog_copy import CatalogCopy, copy_of

@@ -11,9 +11,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from trizone.cli.table_files.options import ImportOptions
-from trizone.cli.table_files.reading import file_rows
-from trizone.cli.table_files.schema import Schema, checked_schema, schema_of
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import StackSource
 from trizone.design.drafts.draft import ITEMS_MAX, TableSource
@@ -23,6 +20,9 @@ from trizone.dynamo.table import Table, Throughput
 from trizone.dynamo.values import Item, canonical_item
 from trizone.errors import CommandError
 from trizone.formats.rows import FileRow, Findings
+from trizone.loading.options import ImportOptions
+from trizone.loading.reading import file_rows
+from trizone.loading.schema import Schema, checked_schema, schema_of
 from trizone.local.terminal import printable
 from trizone.router.jobs.bulk_writes import put_of
 from trizone.router.stacks.model import Definition, PropertyError

@@ -74,7 +74,7 @@ def _encoding(text: str) -> str:
 
 
 def _export(arguments: argparse.Namespace) -> int:
-    from trizone.cli.table_files.exporting import export_table
+    from trizone.loading.exporting import export_table
 
     with connect(locate(arguments)).api() as client:
         export_table(client, arguments.name, arguments.folder, "ION" if arguments.format == "ion" else "DYNAMODB_JSON")
@@ -82,8 +82,8 @@ def _export(arguments: argparse.Namespace) -> int:
 
 
 def _import(arguments: argparse.Namespace) -> int:
-    from trizone.cli.table_files.importing import import_path, summary
-    from trizone.cli.table_files.options import ImportOptions
+    from trizone.loading.importing import import_path, summary
+    from trizone.loading.options import ImportOptions
 
     with connect(locate(arguments)).api() as client:
         result = import_path(client, arguments.folder, ImportOptions.of(arguments))

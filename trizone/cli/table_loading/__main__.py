@@ -6,12 +6,12 @@ import signal
 import sys
 from pathlib import Path
 
-from trizone.cli.table_loading.seeding import seed_cluster
 from trizone.client.router_client import ADVICE, UNSIGNED, client_error
 from trizone.client.target import parse_endpoint
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
 from trizone.launcher.parent import die_with_parent
+from trizone.loading.seeding import seed_cluster
 
 if __name__ == "__main__":
     die_with_parent()

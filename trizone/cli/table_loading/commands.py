@@ -49,9 +49,9 @@ def _key(text: str) -> str:
 
 
 def _copy(arguments: argparse.Namespace) -> int:
-    from trizone.cli.table_loading.copying import copy_tables
-    from trizone.cli.table_loading.identity import identity_for, is_local
-    from trizone.cli.table_loading.source import CopySource
+    from trizone.client.identity import identity_for, is_local
+    from trizone.loading.copy_source import CopySource
+    from trizone.loading.copying import copy_tables
 
     endpoint, units = arguments.source, arguments.read_units
     if units is None:

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from trizone.cli.table_files.commands import add_import_options
-from trizone.cli.table_files.options import ImportOptions
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.errors import CommandError
+from trizone.loading.options import ImportOptions
 
 SUFFIX: Final = ".options"
 BYTES_MAX: Final = 1 << 16

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
+from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import Fault
-from trizone.router.admin.commands import AdminCommand
 
 Json: TypeAlias = dict[str, Any]
 

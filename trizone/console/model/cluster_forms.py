@@ -10,13 +10,13 @@ from typing import Any, Final, Literal
 from msgspec import inspect
 
 from trizone.cli.fault import DEFAULT_SECONDS
+from trizone.cluster.clients.commands import SplitPartition, ThrottleTable, Throttling
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import KINDS, OPTION_HELP, REQUEST_KINDS, Fault, FaultStatus, fault_from
 from trizone.console.model.actions import CommandAction
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell, count_text
 from trizone.console.model.forms import ActionForm, FieldGroup, FormField, whole_number
 from trizone.dynamo.throughput_limits import Mode
-from trizone.router.admin.commands import SplitPartition, ThrottleTable, Throttling
 
 SWITCHES: Final = {"default": "As the cluster", "on": "On", "off": "Off"}
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from trizone.cli.backfill.checkpoint import BackfillCheckpoint, decode_checkpoint, is_other_file
+from trizone.backfill.checkpoint import BackfillCheckpoint, decode_checkpoint, is_other_file
 from trizone.cluster.system.files import sync_file
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError

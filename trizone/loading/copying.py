@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from trizone.cli.table_files.loading import HasItemsError, check_key_types, existing_schema, load_table
-from trizone.cli.table_files.progress import clear_progress, replace_line, warn
-from trizone.cli.table_files.schema import Schema, schema_of
-from trizone.cli.table_loading.client import EndpointError
-from trizone.cli.table_loading.source import CopySource
+from trizone.client.endpoint_client import EndpointError
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
+from trizone.loading.copy_source import CopySource
+from trizone.loading.loading import HasItemsError, check_key_types, existing_schema, load_table
+from trizone.loading.schema import Schema, schema_of
+from trizone.local.progress import clear_progress, replace_line, warn
 from trizone.local.terminal import counted, printable
 
 

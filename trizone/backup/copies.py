@@ -23,13 +23,13 @@ from trizone.cluster.archive.names import CLUSTER_BACKUP, CLUSTERS
 from trizone.cluster.archive.records import OWN, ROOTS
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.archive import ArchiveClient
+from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.storage import ConfiguredStorage, archive_folder
 from trizone.cluster.objects.store import ObjectStore, ObjectStoreError
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
 from trizone.errors import CommandError
-from trizone.router.admin.commands import AdminConnection
 
 POLL_S = 0.2
 

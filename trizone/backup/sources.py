@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Final, NamedTuple
 
-from trizone.cli.cluster_backups.copies import exact_time
+from trizone.backup.copies import exact_time
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.check import MISSING, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError

@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from trizone.cli.cluster_backups.copies import (
+from trizone.backup.copies import (
     POLL_S,
     CatalogFile,
     checked_client,
@@ -32,12 +32,12 @@ from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.names import Retired, root_prefix
 from trizone.cluster.archive.records import BACKUPS, OWN, RESTORED_FROM, ROOTS, ArchiveRoot, Backup, new_root_name
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, print_table, printable
-from trizone.router.admin.commands import AdminConnection
 
 
 async def back_up_cluster(admin: AdminConnection, store: ObjectStore, name: str | None) -> None:

@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from trizone.cli.table_files.progress import warn
-from trizone.cli.table_loading.client import PAGE_ITEMS_MAX, EndpointClient, EndpointError, page_units
-from trizone.cli.table_loading.identity import Identity
+from trizone.client.endpoint_client import PAGE_ITEMS_MAX, EndpointClient, EndpointError, page_units
+from trizone.client.identity import Identity
 from trizone.client.target import Endpoint
+from trizone.local.progress import warn
 
 READS: Final = ("ListTables", "DescribeTable", "DescribeTimeToLive", "ListTagsOfResource", "Scan")
 

@@ -6,12 +6,12 @@ import io
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from trizone.cli.table_files.options import DIALECTS, ImportOptions
 from trizone.dynamo.table import ScalarType
 from trizone.formats.reader import read_rows
 from trizone.formats.rows import FileError, FileRow, Findings, Format, ReadOptions
 from trizone.formats.signatures import START_BYTES, FileSignature, signature_of
 from trizone.formats.streams import Decompressor, compression_of
+from trizone.loading.options import DIALECTS, ImportOptions
 
 
 def file_rows(

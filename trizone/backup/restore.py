@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from trizone.cli.cluster_backups.copies import (
+from trizone.backup.copies import (
     POLL_S,
     CatalogFile,
     checked_client,
@@ -24,7 +24,7 @@ from trizone.cli.cluster_backups.copies import (
     own_root,
     shown_time,
 )
-from trizone.cli.cluster_backups.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
+from trizone.backup.sources import Choice, TablePast, backup_choice, backups_of, newer_objects
 from trizone.client.users import key_file_of, keyring_at
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, ArchiveKeyError
@@ -44,6 +44,7 @@ from trizone.cluster.archive.records import (
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.admin import raise_for_error
+from trizone.cluster.clients.commands import AdminConnection
 from trizone.cluster.features import Feature
 from trizone.cluster.objects.store import ObjectStore
 from trizone.cluster.runtime.clock import SystemClock
@@ -55,7 +56,6 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.user import User, encode_user
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, printable
-from trizone.router.admin.commands import AdminConnection
 from trizone.router.tables.stream_definitions import new_stream
 
 T = TypeVar("T")

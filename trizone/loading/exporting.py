@@ -10,8 +10,6 @@ from typing import Any
 
 import msgspec
 
-from trizone.cli.table_files.progress import clear_progress, show_progress
-from trizone.cli.table_files.schema import SCHEMA_FILE, describe_fully
 from trizone.client.router_client import RouterClient
 from trizone.cluster.objects.folder import FolderStore
 from trizone.cluster.objects.store import ObjectStoreError
@@ -20,6 +18,8 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.errors import CommandError
 from trizone.formats.export_lines import ExportFormat
 from trizone.formats.manifests import Export, transfer_id
+from trizone.loading.schema import SCHEMA_FILE, describe_fully
+from trizone.local.progress import clear_progress, show_progress
 from trizone.local.terminal import counted, printable
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter

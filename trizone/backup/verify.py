@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
 
-from trizone.cli.cluster_backups.copies import CatalogFile, cluster_backups, latest_state, latest_states
-from trizone.cli.cluster_backups.sources import NOTHING, TablePast, backups_of, newer_objects
+from trizone.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states
+from trizone.backup.sources import NOTHING, TablePast, backups_of, newer_objects
 from trizone.cluster.archive.catalog_copy import CatalogCopy, has_folder, latest_keys
 from trizone.cluster.archive.check import DAMAGED, HALF_DAMAGED, MISSING, TableCheck
 from trizone.cluster.archive.encoding import (

@@ -7,10 +7,10 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from trizone.cli.backfill.changes import ChangePlanner, GuardedChange, LackingInputError, UnconvertibleError
-from trizone.cli.backfill.checkpoint import ItemOutcome
-from trizone.cli.backfill.pacing import UnitBucket
-from trizone.cli.table_loading.client import (
+from trizone.backfill.changes import ChangePlanner, GuardedChange, LackingInputError, UnconvertibleError
+from trizone.backfill.checkpoint import ItemOutcome
+from trizone.backfill.pacing import UnitBucket
+from trizone.client.endpoint_client import (
     EndpointClient,
     EndpointError,
     page_units,

@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from trizone.cli.table_files.loading import check_key_types, described, existing_schema
-from trizone.cli.table_files.options import ImportOptions
-from trizone.cli.table_files.reading import content_of, file_rows
-from trizone.cli.table_files.schema import Schema, checked_schema, read_schema, schema_with_keys
-from trizone.cli.table_files.sources import Source, natural_order
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.item import KEY_NAME_SIZE_MAX
 from trizone.errors import CommandError
 from trizone.formats.json_wrappers import TABLES_MAX
 from trizone.formats.rows import FileRow, Findings, Format
 from trizone.formats.sheets.columns import is_number
+from trizone.loading.loading import check_key_types, described, existing_schema
+from trizone.loading.options import ImportOptions
+from trizone.loading.reading import content_of, file_rows
+from trizone.loading.schema import Schema, checked_schema, read_schema, schema_with_keys
+from trizone.loading.sources import Source, natural_order
 from trizone.local.terminal import printable
 
 SAMPLE_ROWS: Final = 100

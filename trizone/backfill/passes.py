@@ -14,10 +14,10 @@ from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Final, TypeAlias
 
-from trizone.cli.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
-from trizone.cli.backfill.paced_table import PacedTable
-from trizone.cli.backfill.pacing import page_limit
-from trizone.cli.table_loading.client import PAGE_ITEMS_MAX, page_units, rough_size
+from trizone.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
+from trizone.backfill.paced_table import PacedTable
+from trizone.backfill.pacing import page_limit
+from trizone.client.endpoint_client import PAGE_ITEMS_MAX, page_units, rough_size
 from trizone.dynamo.keys import key_of
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item

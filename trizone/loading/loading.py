@@ -10,11 +10,11 @@ from typing import Any, Final, NamedTuple
 
 import orjson
 
-from trizone.cli.table_files.progress import clear_progress, show_progress, warn
-from trizone.cli.table_files.schema import Schema, create_table, schema_of
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
+from trizone.loading.schema import Schema, create_table, schema_of
+from trizone.local.progress import clear_progress, show_progress, warn
 from trizone.router.jobs.bulk_writes import BulkWrite, put_of
 
 CONNECTIONS: Final = 8

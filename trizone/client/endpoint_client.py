@@ -9,13 +9,13 @@ from collections.abc import Callable, Collection
 from itertools import count
 from typing import Any, Final
 
-from trizone.cli.table_files.progress import warn
-from trizone.cli.table_loading.identity import Identity
+from trizone.client.identity import Identity
 from trizone.client.router_client import THROTTLED, UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
+from trizone.local.progress import warn
 
 FAILURES_MAX: Final = 6
 OUTAGE_S_MAX: Final = 35.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from trizone.cli.backfill.changes import LackingInputError, ProposedItem, UnconvertibleError
+from trizone.backfill.changes import LackingInputError, ProposedItem, UnconvertibleError
 from trizone.design.distributions import Field, ValueTemplate
 from trizone.design.file.entities import parse_template
 from trizone.design.model import DesignError

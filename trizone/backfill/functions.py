@@ -11,14 +11,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from types import ModuleType
 
-from trizone.cli.backfill.changes import ProposedItem, UnconvertibleError
-from trizone.cli.backfill.plain_items import TrackedItem, plain_item, typed_item
-from trizone.cli.table_files.progress import warn
+from trizone.backfill.changes import ProposedItem, UnconvertibleError
+from trizone.backfill.plain_items import TrackedItem, plain_item, typed_item
 from trizone.cluster.runtime.text_files import TextError, closest, decode_text, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.number import DIGITS_MAX
 from trizone.dynamo.values import AttributeValue, Item, canonical_item, dump
 from trizone.errors import CommandError
+from trizone.local.progress import warn
 
 _MODULE = "trizone_transform"
 _LOOKS_MAX = 10_000

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
-from trizone.cli.backfill.changes import GuardedChange
+from trizone.backfill.changes import GuardedChange
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.dynamo.values import Item
 

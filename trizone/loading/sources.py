@@ -12,14 +12,14 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from trizone.cli.table_files.archives import ARCHIVE
-from trizone.cli.table_files.options import DIALECTS, ImportResult
-from trizone.cli.table_files.reading import content_of
-from trizone.cli.table_files.schema import SCHEMA_FILE
 from trizone.cluster.runtime.text_files import TextError, decode_text
 from trizone.errors import CommandError
 from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
 from trizone.formats.rows import Format
+from trizone.loading.archives import ARCHIVE
+from trizone.loading.options import DIALECTS, ImportResult
+from trizone.loading.reading import content_of
+from trizone.loading.schema import SCHEMA_FILE
 from trizone.local.terminal import printable
 
 T = TypeVar("T")

@@ -9,11 +9,6 @@ from typing import Any, Final
 
 import msgspec
 
-from trizone.cli.table_files.archives import ARCHIVE
-from trizone.cli.table_files.importing import import_path, summary
-from trizone.cli.table_files.loading import HasItemsError
-from trizone.cli.table_files.progress import warn
-from trizone.cli.table_files.sources import FORMATS, natural_order
 from trizone.cli.table_loading.seed_options import SUFFIX, options_of
 from trizone.client.router_client import RouterClient, client_error
 from trizone.client.target import Endpoint
@@ -21,7 +16,12 @@ from trizone.cluster.system.files import sync_directory
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.launcher.seed import BEGUN_FILE, DONE_FILE, SERVED_FILE
+from trizone.loading.archives import ARCHIVE
+from trizone.loading.importing import import_path, summary
+from trizone.loading.loading import HasItemsError
+from trizone.loading.sources import FORMATS, natural_order
 from trizone.local.data_directory import write_json
+from trizone.local.progress import warn
 from trizone.local.terminal import printable
 
 ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")

@@ -21,6 +21,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.catalog.witnesses import witnessed_names
 from trizone.cluster.clients.admin import AdminClient, InDoubtError, NoLeaderError, Reply, raise_for_error
 from trizone.cluster.clients.records import RecordClient
+from trizone.cluster.clients.split_keys import cut_at
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -29,7 +30,6 @@ from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.journals import in_state
 from trizone.dynamo.table import Journal, Table, encode_table
 from trizone.dynamo.throughput_limits import Mode
-from trizone.router.admin.split_keys import cut_at
 
 PATH: Final = "/trizone/commands/"
 """A router takes a command's JSON with PUT, at this path and the name of its class."""

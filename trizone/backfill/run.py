@@ -14,34 +14,34 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from trizone.cli.backfill import report
-from trizone.cli.backfill.changes import (
+from trizone.backfill.changes import (
     ChangePlanner,
     LackingInputError,
     Transform,
     UnconvertibleError,
     UnsafeTransformError,
 )
-from trizone.cli.backfill.checkpoint import (
+from trizone.backfill.checkpoint import (
     BackfillCheckpoint,
     BackfillSubject,
     ItemOutcome,
     SegmentCursor,
     encode_checkpoint,
 )
-from trizone.cli.backfill.checkpoint_files import CheckpointFiles
-from trizone.cli.backfill.functions import FunctionTransform
-from trizone.cli.backfill.paced_table import PacedTable, outcome_of
-from trizone.cli.backfill.passes import BackfillStop, TablePass, Write
-from trizone.cli.backfill.templates import TemplateTransform
-from trizone.cli.table_files.progress import clear_progress, replace_line, warn
-from trizone.cli.table_files.schema import checked_schema
-from trizone.cli.table_loading.client import PAGE_ITEMS_MAX, EndpointClient, EndpointError, rough_size
-from trizone.cli.table_loading.identity import Identity, identity_for
+from trizone.backfill.checkpoint_files import CheckpointFiles
+from trizone.backfill.functions import FunctionTransform
+from trizone.backfill.paced_table import PacedTable, outcome_of
+from trizone.backfill.passes import BackfillStop, TablePass, Write
+from trizone.backfill.templates import TemplateTransform
+from trizone.cli.backfill import report
 from trizone.client import connect
+from trizone.client.endpoint_client import PAGE_ITEMS_MAX, EndpointClient, EndpointError, rough_size
+from trizone.client.identity import Identity, identity_for
 from trizone.client.target import Endpoint, locate
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
+from trizone.loading.schema import checked_schema
+from trizone.local.progress import clear_progress, replace_line, warn
 from trizone.local.terminal import printable, progress_bar
 
 READS: Final = ("DescribeTable", "Scan", "GetItem")

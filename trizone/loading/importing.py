@@ -8,14 +8,6 @@ from itertools import chain, islice, pairwise
 from pathlib import Path
 from typing import Final
 
-from trizone.cli.table_files.archives import unpacked
-from trizone.cli.table_files.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
-from trizone.cli.table_files.options import ImportedTable, ImportOptions, ImportResult
-from trizone.cli.table_files.progress import clear_progress, show_progress, warn
-from trizone.cli.table_files.reading import content_of, file_rows
-from trizone.cli.table_files.schema import create_table
-from trizone.cli.table_files.sources import FORCED, Source, find_source, natural_order
-from trizone.cli.table_files.survey import FileSurvey
 from trizone.client.router_client import RouterClient
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
@@ -24,6 +16,14 @@ from trizone.errors import CommandError
 from trizone.formats.reader import missing_library
 from trizone.formats.rows import FileRow, Findings, Format
 from trizone.formats.streams import NOT_UTF8
+from trizone.loading.archives import unpacked
+from trizone.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
+from trizone.loading.options import ImportedTable, ImportOptions, ImportResult
+from trizone.loading.reading import content_of, file_rows
+from trizone.loading.schema import create_table
+from trizone.loading.sources import FORCED, Source, find_source, natural_order
+from trizone.loading.survey import FileSurvey
+from trizone.local.progress import clear_progress, show_progress, warn
 from trizone.local.terminal import counted, printable
 from trizone.router.jobs.bulk_writes import put_of
 

@@ -1,0 +1,1 @@
+"""Rewrites the items of a table in place."""

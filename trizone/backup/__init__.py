@@ -1,0 +1,1 @@
+"""Backs up, verifies and restores a whole cluster."""

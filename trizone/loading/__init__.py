@@ -1,0 +1,1 @@
+"""Imports, exports, copies and seeds tables."""
