@@ -16,8 +16,8 @@ from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.security.sigv4 import Request
+from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.table import KeySchema, Table
-from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 

@@ -64,8 +64,8 @@ class JsonProtocol:
         body: dict[str, Any] = {"__type": error.qualified_type}
         if error.message:
             body["Message" if error.type in _WITH_CAPITAL_MESSAGE else "message"] = error.message
-        if error.reasons:
-            body["CancellationReasons"] = error.reasons
+        if error.details:
+            body["CancellationReasons"] = error.details
         if error.item is not None:
             body["Item"] = error.item
         if isinstance(error, ThrottledError):

@@ -12,8 +12,8 @@ from trizone.autoadmin.consensus.member import LeadershipLost, NotLeader
 from trizone.autoadmin.executor import Control
 from trizone.cluster.catalog.convert import user_to_wire
 from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.access.user import decode_user
 from trizone.dynamo.errors import ApiError, internal
-from trizone.dynamo.user import decode_user
 
 _log = logging.getLogger(__name__)
 

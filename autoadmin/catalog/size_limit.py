@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from trizone.cluster.catalog.record_map import totals
 from trizone.cluster.catalog.records import CatalogRecord, each_record, find_record
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser, Topology
+from trizone.dynamo.access.user import encode_user
 from trizone.dynamo.errors import limit_exceeded
 from trizone.dynamo.table import encode_table
-from trizone.dynamo.user import encode_user
 
 CATALOG_BYTES_MAX = 24 << 20
 SMALL_GROWTH_BYTES, RESERVE_BYTES = 128, 4 << 20

@@ -5,8 +5,8 @@ from __future__ import annotations
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogUser
+from trizone.dynamo.access.user import USERS_MAX, User, check_user, user_exists, user_not_found
 from trizone.dynamo.errors import limit_exceeded, resource_in_use
-from trizone.dynamo.user import USERS_MAX, User, check_user, user_exists, user_not_found
 
 
 def with_user(catalog: Catalog, user: User, version: int) -> CatalogChange:

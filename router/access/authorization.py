@@ -14,9 +14,9 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.dynamo.access.policy import Statement, Verdict, condition_keys, policy_of, verdict
+from trizone.dynamo.access.policy_conditions import Context
 from trizone.dynamo.errors import ApiError, resource_not_found
-from trizone.dynamo.policy import Statement, Verdict, condition_keys, policy_of, verdict
-from trizone.dynamo.policy_conditions import Context
 from trizone.dynamo.table import Table
 from trizone.router.access.credentials import Account
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION, AccessRequest, Arns, on_item, on_rows

@@ -14,9 +14,9 @@ from trizone.cluster.catalog.topology import CatalogUser
 from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SecretError, Session, open_session
 from trizone.cluster.security.sigv4 import expired_token, unrecognized
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
+from trizone.dynamo.access.policy import Statement, condition_keys, policy_of
+from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.policy import Statement, condition_keys, policy_of
-from trizone.dynamo.user import User
 
 SESSIONS_MAX = 1_024
 APPLICABLE_MAX = 4_096

@@ -14,8 +14,8 @@ import msgspec
 
 from trizone.cluster.runtime.text_files import TextError, parse_toml
 from trizone.cluster.security.secrets import SecretError, check_private
+from trizone.dynamo.access.user import AccessKey, User, check_user
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import AccessKey, User, check_user
 from trizone.router.access.credentials import KnownKey
 
 

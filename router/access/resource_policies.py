@@ -13,8 +13,8 @@ from typing import Any
 import orjson
 
 from trizone.cluster.features import Feature
+from trizone.dynamo.access.policy import POLICY_SIZE_MAX, VERSIONS, policy_of
 from trizone.dynamo.errors import ApiError, validation
-from trizone.dynamo.policy import POLICY_SIZE_MAX, VERSIONS, policy_of
 from trizone.dynamo.table import Attachments, Table
 from trizone.router.context import RequestContext
 from trizone.router.tables.attachments import attachments_of, stream_label, with_attachments

@@ -5,8 +5,8 @@ from __future__ import annotations
 import orjson
 
 from trizone.cluster.cache_routes import BUILT_IN_KEY, DAX_ACTIONS, PATH, SERVE_ACTION
+from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.routes import AdminRoute

@@ -11,9 +11,9 @@ from itertools import islice, takewhile
 
 from trizone.cluster.cache_routes import DAX_ACTIONS, SERVE_ACTION
 from trizone.cluster.runtime.text_files import closest, suggestion
+from trizone.dynamo.access.policy import Statement, policy_of
+from trizone.dynamo.access.wildcards import glob, variables
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.policy import Statement, policy_of
-from trizone.dynamo.wildcards import glob, variables
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, KINESIS_ACTIONS, SEARCH_ACTION, WITNESS_ACTIONS
 from trizone.router.apis.registry import APIS
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from trizone.cluster.catalog.record_map import where
 from trizone.cluster.catalog.topology import CatalogTable, Topology
 from trizone.cluster.settings import RouterSettings
-from trizone.dynamo.user import User
+from trizone.dynamo.access.user import User
 from trizone.router.admin.policy_lint import policy_warnings
 from trizone.router.catalog import RouterCatalog
 

@@ -52,8 +52,8 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
+from trizone.dynamo.access.user import User, encode_user
 from trizone.dynamo.table import Table
-from trizone.dynamo.user import User, encode_user
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, printable
 from trizone.router.tables.stream_definitions import new_stream

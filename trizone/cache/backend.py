@@ -163,7 +163,7 @@ class RouterBackend:
         except (ValueError, LookupError, TypeError, AttributeError):
             return self._outage(f"{self._http.url} answers with HTTP status {status}; it may be too old for a cache")
         reasons = error.get("CancellationReasons", ())
-        return ApiError(kind, message, status=status, item=error.get("Item"), reasons=reasons)
+        return ApiError(kind, message, status=status, item=error.get("Item"), details=reasons)
 
 
 def _trusted(authorities: str) -> ssl.SSLContext | None:

@@ -20,7 +20,7 @@ from trizone.local.terminal import command_line
 
 if TYPE_CHECKING:
     from trizone.client.users import NewKey, UsersClient
-    from trizone.dynamo.user import User
+    from trizone.dynamo.access.user import User
 
 SESSION_HOURS_MAX = 36
 
@@ -76,8 +76,8 @@ def _hours(text: str) -> float:
 
 
 def _create(arguments: argparse.Namespace) -> int:
+    from trizone.dynamo.access.user import User, check_user
     from trizone.dynamo.errors import ApiError
-    from trizone.dynamo.user import User, check_user
 
     shown, kept = (None, None) if arguments.no_key else _users(arguments).new_key()
     user = User(arguments.name, round(time.time(), 3), arguments.admin, (kept,) if kept else ())
@@ -131,7 +131,7 @@ def _session(arguments: argparse.Namespace) -> int:
 
 
 def _key_create(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import with_key
+    from trizone.dynamo.access.user import with_key
 
     shown, kept = _users(arguments).new_key()
     _users(arguments).change(arguments.name, lambda user: with_key(user, kept))
@@ -139,7 +139,7 @@ def _key_create(arguments: argparse.Namespace) -> int:
 
 
 def _change(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import with_key_disabled, without_key, without_policy
+    from trizone.dynamo.access.user import with_key_disabled, without_key, without_policy
 
     def changed(user: User) -> User:
         if arguments.action == "policy":
@@ -153,7 +153,7 @@ def _change(arguments: argparse.Namespace) -> int:
 
 
 def _policy_put(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.user import with_policy
+    from trizone.dynamo.access.user import with_policy
     from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)

@@ -26,7 +26,7 @@ def result_in(action: str, content: bytes) -> dict[str, Any]:
 def query_error(status: int, content: bytes) -> ApiError:
     """Its only reason has all members of the error."""
     error = _parsed(content).get("Error") or {}
-    return ApiError(error.get("Code", "HttpError"), error.get("Message", ""), status=status, reasons=[error])
+    return ApiError(error.get("Code", "HttpError"), error.get("Message", ""), status=status, details=[error])
 
 
 def _fields(name: str, value: Any) -> Iterator[tuple[str, str]]:

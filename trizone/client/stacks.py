@@ -172,7 +172,7 @@ class StackClient:
                 if error.type != "TableHasItems":
                     raise
                 confirm(printable(error.message))
-                confirmed = error.reasons[0]["AtRisk"] if error.reasons else []
+                confirmed = error.details[0]["AtRisk"] if error.details else []
                 if self._find(stack_id) != stack or _tables(self.resources(stack_id)) != tables:
                     raise RefusedError("The stack has changed meanwhile, so it was not deleted.") from None
                 ended = self._run("DeleteStack", stack_id, KeepItems=True, ConfirmedLosses=confirmed)
@@ -311,8 +311,8 @@ def _sentences(loaded: LoadedTemplate | None = None) -> Iterator[None]:
     except TemplateError as error:
         raise RefusedError(printable(str(loaded.document.locate(error) if loaded else error))) from None
     except ApiError as error:
-        if loaded is not None and error.reasons and "Path" in error.reasons[0]:
-            raise RefusedError(printable(_located(error.reasons[0], loaded))) from None
+        if loaded is not None and error.details and "Path" in error.details[0]:
+            raise RefusedError(printable(_located(error.details[0], loaded))) from None
         if error.type == "TableHasItems":
             raise ItemsAtRiskError(printable(error.message)) from None
         if error.type in ("UnknownOperationException", "HttpError"):

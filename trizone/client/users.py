@@ -17,7 +17,7 @@ from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
 from trizone.cluster.security.secrets import Keyring, SecretError, Session, make_key_file, read_keyring, session_token
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
-from trizone.dynamo.user import AccessKey, User, encode_user, user_not_found
+from trizone.dynamo.access.user import AccessKey, User, encode_user, user_not_found
 from trizone.errors import RefusedError, SetupError
 
 TRIES = 5

@@ -39,7 +39,7 @@ class ApiError(Exception):
 
     `type` is the bare name of the error ("ValidationException"), `message` its text, `status` the HTTP status, `item`
     the current item where `ReturnValuesOnConditionCheckFailure` asked for it. `current_message` is the text
-    of the current validation layer, None for errors that this layer does not raise. `reasons` are the
+    of the current validation layer, None for errors that this layer does not raise. `details` are the
     `CancellationReasons` of a transaction.
     """
 
@@ -51,7 +51,7 @@ class ApiError(Exception):
         status: int = 400,
         item: dict[str, Any] | None = None,
         current_message: str | None = None,
-        reasons: Sequence[Mapping[str, Any]] = (),
+        details: Sequence[Mapping[str, Any]] = (),
     ) -> None:
         super().__init__(f"{type}: {message}")
         self.type = type
@@ -59,7 +59,7 @@ class ApiError(Exception):
         self.status = status
         self.item = item
         self.current_message = current_message
-        self.reasons = reasons
+        self.details = details
 
     def detached(self) -> ApiError:
         """Drop the frames, for an error that is kept as a value. A cycle through them would hold the whole request."""
@@ -161,7 +161,7 @@ def transaction_canceled(reasons: Sequence[Mapping[str, Any]]) -> ApiError:
     """`TransactionCanceledException`, with a member of `CancellationReasons` for each action."""
     codes = ", ".join(str(reason["Code"]) for reason in reasons)
     text = f"Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]"
-    return ApiError("TransactionCanceledException", text, reasons=reasons)
+    return ApiError("TransactionCanceledException", text, details=reasons)
 
 
 def transaction_in_progress() -> ApiError:

@@ -29,8 +29,8 @@ from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.runtime.tasks import Tasks, start
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, StorageNodeSettings
+from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import User
 from trizone.errors import CommandError
 from trizone.router.access.credentials import KnownKey
 from trizone.router.http.buffers import UnsentReplies

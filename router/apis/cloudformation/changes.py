@@ -175,7 +175,7 @@ async def _operation(request: StackRequest, stack: Stack, doomed: list[TableLoss
     guard = ItemGuard(request.body.get("KeepItems", False), frozenset(request.body.get("ConfirmedLosses", ())))
     sentence, keys = at_risk([(each, await request.calls.has_items(each)) for each in guard.covered(doomed)])
     if keys:
-        raise ApiError("TableHasItems", stack.input.hide_in_value(sentence), reasons=[{"AtRisk": keys}])
+        raise ApiError("TableHasItems", stack.input.hide_in_value(sentence), details=[{"AtRisk": keys}])
     stack.token = request.body.get("ClientRequestToken", "")
     if token := await request.token():
         stack.tokens = dict([*stack.tokens.items(), (token, request.context.operation)][-TOKENS_KEPT:])

@@ -74,7 +74,7 @@ class QueryProtocol:
         code, status = _TYPES.get(error.type, (error.type, error.status))
         message = error.message or "Of CloudFormation, Trizone has only stacks and change sets."
         shown = {"Type": "Receiver" if status >= 500 else "Sender", "Code": code, "Message": message}
-        shown |= error.reasons[0] if error.reasons else {}  # where in a template
+        shown |= error.details[0] if error.details else {}  # where in a template
         return _response(status, "ErrorResponse", _xml({"Error": shown, "RequestId": request_id}), request_id)
 
 

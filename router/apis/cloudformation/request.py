@@ -189,4 +189,4 @@ def template_error(error: TemplateError, wanted: StackInput) -> ApiError:
     """`ValidationError`, with the place in members of Trizone's own."""
     place = {"LogicalResourceId": error.logical_id or None, "Path": orjson.dumps(error.path).decode()}
     place["Reason"] = wanted.hide(error.reason)
-    return ApiError("ValidationException", wanted.hide(str(error)), reasons=[place])
+    return ApiError("ValidationException", wanted.hide(str(error)), details=[place])

@@ -185,9 +185,9 @@ def _action(write: StatementWrite) -> storage_pb2.Action:
 
 def _with_duplicates(error: ApiError, writes: dict[int, StatementWrite]) -> ApiError:
     """The error, with an INSERT's failed condition reported as a duplicate item, as PartiQL does."""
-    if not error.reasons:
+    if not error.details:
         return error
-    reasons = [dict(reason) for reason in error.reasons]
+    reasons = [dict(reason) for reason in error.details]
     for index, reason in enumerate(reasons):
         if writes[index].inserts and reason["Code"] == "ConditionalCheckFailed":
             reasons[index] = {"Code": "DuplicateItem", "Message": DUPLICATE}

@@ -74,7 +74,7 @@ async def test_errors_carry_the_item_and_the_reasons(backend):
         await backend.call("PutItem", put)
     with pytest.raises(ApiError, match="TransactionCanceledException") as canceled:
         await backend.call("TransactWriteItems", {"TransactItems": [{"Put": put}]})
-    assert failed.value.item == canceled.value.reasons[0]["Item"] == item
+    assert failed.value.item == canceled.value.details[0]["Item"] == item
 
 
 async def test_a_web_page_cannot_act_as_a_cache(cluster):

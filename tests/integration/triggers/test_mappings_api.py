@@ -19,9 +19,9 @@ from trizone.client.mappings import MappingClient
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.cluster.catalog import mappings as catalog_mappings
+from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.mappings import EventSourceMapping
-from trizone.dynamo.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.triggers import mappings, status
 from trizone.router.triggers.progress_table import ProgressTable

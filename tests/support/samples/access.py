@@ -11,9 +11,9 @@ from tests.support.fakes.router import table
 from tests.support.operations import OPERATIONS
 from tests.support.signing import ACCESS_KEY, NOW, SECRET
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
+from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
-from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.authorization import ConditionContext, check_access
 from trizone.router.access.credentials import Account, Credentials, KnownKey
 

@@ -7,9 +7,9 @@ from typing import Any
 import orjson
 import pytest
 
+from trizone.dynamo.access.policy import Verdict, policy_of, verdict
+from trizone.dynamo.access.wildcards import Glob, filled
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.policy import Verdict, policy_of, verdict
-from trizone.dynamo.wildcards import Glob, filled
 
 TABLE = "arn:aws:dynamodb:us-east-1:000000000000:table/Orders"
 ADA = "arn:aws:iam::000000000000:user/ada"

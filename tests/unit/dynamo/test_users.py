@@ -10,9 +10,9 @@ from trizone.autoadmin.catalog.changes import Catalog, Counters, first_change
 from trizone.autoadmin.catalog.user_changes import with_user, without_user
 from trizone.cluster.catalog.convert import update_from_wire, update_to_wire
 from trizone.cluster.catalog.topology import Topology
-from trizone.dynamo import user as users
+from trizone.dynamo.access import user as users
+from trizone.dynamo.access.user import AccessKey, User, decode_user, encode_user
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import AccessKey, User, decode_user, encode_user
 
 ALLOW = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"dynamodb:*","Resource":"*"}]}'
 KEY = AccessKey("TRIZAAAAAAAAAAAAAAAA", b"encrypted", 1.0)

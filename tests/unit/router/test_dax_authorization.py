@@ -10,8 +10,8 @@ from trizone.cache.control import dax_signature
 from trizone.cache.ports import Signature
 from trizone.cluster.cache_routes import CONTROL_ACTION, PATH, SERVE_ACTION, AccessDecision, Authorize
 from trizone.cluster.security import sigv4
+from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.user import User
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard
 from trizone.router.admin.dax_service import answer_cache

@@ -20,7 +20,7 @@ from tests.unit.router.empty_admin import EmptyAutoAdmin
 from trizone.cluster.net.memory_transport import MemoryTransport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.settings import RouterSettings
-from trizone.dynamo.user import User
+from trizone.dynamo.access.user import User
 from trizone.router.access.credentials import KnownKey
 from trizone.router.access.permissions import AccessRequest
 from trizone.router.api import Api, OperationSpec

@@ -100,7 +100,7 @@ class Encoder:
     def reasons(self, schemas: Sequence[Schema], error: ApiError) -> list[Any]:
         """The code, message and item of each action of a cancelled transaction, in one flat array."""
         flat = []
-        for schema, reason in zip(schemas, error.reasons, strict=False):
+        for schema, reason in zip(schemas, error.details, strict=False):
             item = reason.get("Item")
             flat += [reason.get("Code"), reason.get("Message"), self.values(schema, item) if item else None]
         return flat

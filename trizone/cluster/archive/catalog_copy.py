@@ -11,8 +11,8 @@ from trizone.cluster.archive.names import root_prefix
 from trizone.cluster.archive.records import BACKUPS, OWN, ROOTS, ArchivedPeriod, Backup
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.objects.store import NoSuchKeyError, ObjectStore
+from trizone.dynamo.access.user import User
 from trizone.dynamo.table import Table
-from trizone.dynamo.user import User
 
 CATALOGS: Final = "catalogs/"
 LATEST: Final = "latest-"

@@ -18,8 +18,8 @@ from trizone.cluster.catalog.topology import (
 )
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.wire import common_pb2, members_pb2, replication_pb2
+from trizone.dynamo.access.user import User, decode_user, encode_user
 from trizone.dynamo.table import Table, decode_table, encode_table
-from trizone.dynamo.user import User, decode_user, encode_user
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.messages import Append, AppendReply, Entry, HandOver, VoteReply, VoteRequest
 

@@ -24,8 +24,8 @@ from trizone.cluster.catalog.record_map import changed, maybe_newer, where
 from trizone.cluster.catalog.records import CatalogRecord, Records, each_record, merge_records
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
+from trizone.dynamo.access.user import User
 from trizone.dynamo.table import Table
-from trizone.dynamo.user import User
 
 __all__ = (
     "REMOVALS_KEPT",

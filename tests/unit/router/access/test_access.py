@@ -14,9 +14,9 @@ from tests.support.signing import ACCESS_KEY, NOW, SECRET, signed
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, CatalogUser
 from trizone.cluster.security.secrets import Keyring, Session, session_token
+from trizone.dynamo.access.user import AccessKey, User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Attachments, TableStream
-from trizone.dynamo.user import AccessKey, User
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.access.credentials import Credentials, KnownKey
 from trizone.router.access.guard import Guard, Principal

@@ -50,7 +50,7 @@ def reply(*results: storage_pb2.ActionResult) -> storage_pb2.Reply:
 
 def codes(outcome: object) -> list[str]:
     assert isinstance(outcome, ApiError)
-    return [reason["Code"] for reason in outcome.reasons]
+    return [reason["Code"] for reason in outcome.details]
 
 
 def test_parts_are_partitions() -> None:

@@ -9,8 +9,8 @@ import orjson
 import pytest
 
 from tests.support.fakes.router_tables import ARN, INVALID, POLICY, READ, Catalog, ask, error, on_demand, policy_with
+from trizone.dynamo.access.policy import POLICY_SIZE_MAX
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.policy import POLICY_SIZE_MAX
 
 TABLE_ARN = f"{ARN}abc"
 TOO_MANY = "Number of Tags exceed the current limit for the provided ResourceArn"

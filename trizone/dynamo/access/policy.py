@@ -15,9 +15,9 @@ from typing import Any
 
 import orjson
 
+from trizone.dynamo.access.policy_conditions import Condition, ConditionError, Context, conditions_of
+from trizone.dynamo.access.wildcards import Glob, filled, glob, variables
 from trizone.dynamo.errors import ApiError, validation
-from trizone.dynamo.policy_conditions import Condition, ConditionError, Context, conditions_of
-from trizone.dynamo.wildcards import Glob, filled, glob, variables
 
 POLICY_SIZE_MAX = 20 * 1024
 """Bytes of UTF-8, blanks included."""

@@ -7,8 +7,8 @@ from hashlib import blake2b
 
 import msgspec
 
+from trizone.dynamo.access.policy import policy_of
 from trizone.dynamo.errors import ApiError, resource_in_use, resource_not_found, validation
-from trizone.dynamo.policy import policy_of
 from trizone.dynamo.table import Base
 
 NAME_SIZE_MAX = 64

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from decimal import Decimal, InvalidOperation
 from typing import Any, Literal, TypeAlias
 
-from trizone.dynamo.wildcards import filled, glob
+from trizone.dynamo.access.wildcards import filled, glob
 
 Quantifier: TypeAlias = Literal["", "ForAllValues", "ForAnyValue"]
 Context: TypeAlias = Mapping[str, tuple[str, ...]]
