@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from trizone.dynamo.reasons import Reason
+
 __all__ = ["CommandError"]
 
 
@@ -17,7 +19,11 @@ class CommandError(Exception):
 
 
 class ClientError(Exception):
-    """A failure of `trizone.client`, as one plain sentence."""
+    """A failure of `trizone.client`, as one plain sentence. `reason` is that of the server's error, if it has one."""
+
+    def __init__(self, sentence: str, reason: Reason | None = None) -> None:
+        super().__init__(sentence)
+        self.reason = reason
 
 
 class SetupError(ClientError):

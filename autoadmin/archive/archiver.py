@@ -266,7 +266,7 @@ class Archiver:
         """Those whose damage no table's task reports: it is in another cluster's folder, or in no single object."""
         now, examined = self._context.clock.wall(), {job for each in self._needs.values() for job in each.suspects}
         for key, job in JOBS.all(self._context.control.topology.records).items():
-            is_damage = job.state == "FAILED" and job.note.startswith(ArchiveDamagedError.code)
+            is_damage = job.state == "FAILED" and job.failure_code == ArchiveDamagedError.code
             if is_damage and key not in examined and now - job.ended < REPORTED_S:
                 source = job.details(ReadingJob).archived
                 yield f"The {job.kind} of {job.subject} from clusters/{source and source.root} failed: {job.note}"

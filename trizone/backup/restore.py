@@ -319,7 +319,7 @@ async def _start_job(admin: AdminConnection, definition: Table, source: Archived
 
 async def _fallback(plan: _Plan, job: Job) -> _Plan | None:
     """After a job has met damage, read the objects here. Only damage that this confirms leads to another moment."""
-    if plan.history is None or not job.note.startswith(ArchiveDamagedError.code):
+    if plan.history is None or job.failure_code != ArchiveDamagedError.code:
         return None
     choice = await plan.history.choose(read_data=True)
     return None if choice.source in (None, job.details(Restore).archived) else plan._replace(choice=choice)

@@ -12,9 +12,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import orjson
+
+from trizone.dynamo.reasons import Reason, reason_of
+
 SERVICE_NAMESPACE = "com.amazonaws.dynamodb.v20120810"
 PROTOCOL_NAMESPACE = "com.amazon.coral.service"
 VALIDATION_NAMESPACE = "com.amazon.coral.validate"
+NOT_AN_API_ERROR = "HttpError"
 REPLY_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
 BEYOND_REPAIR = "The data is damaged on every replica; the log of the storage nodes says what can be done"
 """Callers of storage nodes recognise these two by their text, so it must not change."""
@@ -40,7 +45,8 @@ class ApiError(Exception):
     `type` is the bare name of the error ("ValidationException"), `message` its text, `status` the HTTP status, `item`
     the current item where `ReturnValuesOnConditionCheckFailure` asked for it. `current_message` is the text
     of the current validation layer, None for errors that this layer does not raise. `details` are the
-    `CancellationReasons` of a transaction.
+    `CancellationReasons` of a transaction, or the further members of a CloudFormation error. Code that must tell errors
+    of one type apart reads `reason`, never `message`.
     """
 
     def __init__(
@@ -52,6 +58,7 @@ class ApiError(Exception):
         item: dict[str, Any] | None = None,
         current_message: str | None = None,
         details: Sequence[Mapping[str, Any]] = (),
+        reason: Reason | None = None,
     ) -> None:
         super().__init__(f"{type}: {message}")
         self.type = type
@@ -60,6 +67,7 @@ class ApiError(Exception):
         self.item = item
         self.current_message = current_message
         self.details = details
+        self.reason = reason
 
     def detached(self) -> ApiError:
         """Drop the frames, for an error that is kept as a value. A cycle through them would hold the whole request."""
@@ -76,9 +84,25 @@ class ApiError(Exception):
         return f"{_NAMESPACES.get(self.type, SERVICE_NAMESPACE)}#{self.type}"
 
 
-def validation(message: str) -> ApiError:
+def decode_error(status: int, body: bytes, reason_code: str = "") -> ApiError:
+    """Return the error in a response of one of AWS's JSON protocols. Any other body has the type `NOT_AN_API_ERROR`."""
+    try:
+        members = orjson.loads(body)
+        kind, message = (
+            members["__type"].rpartition("#")[2],
+            str(members.get("message") or members.get("Message") or ""),
+        )
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return ApiError(NOT_AN_API_ERROR, f"The server answers with HTTP status {status}", status=status)
+    item, details = members.get("Item"), members.get("CancellationReasons", ())
+    return ApiError(
+        kind, message, status=status, item=item, details=details, reason=reason_of(reason_code, kind, message)
+    )
+
+
+def validation(message: str, reason: Reason | None = None) -> ApiError:
     """`ValidationException` with DynamoDB's text."""
-    return ApiError("ValidationException", message)
+    return ApiError("ValidationException", message, reason=reason)
 
 
 def request_validation(message: str, current: str | None = None) -> ApiError:

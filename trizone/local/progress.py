@@ -1,10 +1,40 @@
-"""Messages on standard error while a command works."""
+"""How long-running work reports its progress, and how a terminal shows that.
+
+An engine, such as an import or a restore, takes a `ProgressCallback` and prints nothing. The command line passes
+`print_progress`; the console and `Cluster` pass their own.
+"""
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
+from typing import Literal, NamedTuple, TypeAlias
 
 from trizone.local.terminal import printable, progress_bar
+
+
+class ProgressEvent(NamedTuple):
+    """A "status" replaces the previous status. A "step" reports finished work, and a "warning" needs attention."""
+
+    kind: Literal["status", "step", "warning"]
+    text: str
+    fraction: float | None = None
+    """For a status: how much of the work is done, from 0 to 1, if that is known."""
+
+
+ProgressCallback: TypeAlias = Callable[[ProgressEvent], None]
+
+
+def print_progress(event: ProgressEvent) -> None:
+    """Print a step on standard output, a warning on standard error, and a status only on a terminal's last line."""
+    if event.kind == "status":
+        bar = "" if event.fraction is None else f"{progress_bar(min(1.0, event.fraction))} "
+        replace_line(bar + printable(event.text))
+    elif event.kind == "warning":
+        warn(event.text)
+    else:
+        clear_progress()
+        print(printable(event.text), flush=True)
 
 
 def show_progress(fraction: float, items: int) -> None:

@@ -90,6 +90,11 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
         """The job with these parts added or replaced."""
         return replace(self, parts={**self.parts, **parts})
 
+    @property
+    def failure_code(self) -> str:
+        """The FailureCode of a failed transfer or restore, whose note is stored as "code: message"."""
+        return self.note.partition(": ")[0]
+
     def ended_as(self, state: JobState, now: float, note: str = "") -> Job:
         """The job in a final state. A job that has already ended keeps its first outcome."""
         return replace(self, state=state, ended=now, note=note) if self.running else self

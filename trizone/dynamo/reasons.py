@@ -1,0 +1,66 @@
+"""Machine-readable causes of errors, so that no code decides by the wording of a message.
+
+DynamoDB's error types are too coarse for some of Trizone's decisions: a `ServiceUnavailable` may or may not be safe to
+retry. So an `ApiError` can also have a `Reason`. It travels in the `reason` field of a storage node's `Failure`, and in
+the HTTP header `REASON_HEADER`, which SDKs ignore.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+REASON_HEADER: Final = "x-trizone-reason"
+
+
+class Reason(StrEnum):
+    """Why a request failed. The values are sent to other processes, so they never change."""
+
+    CORRUPT = "corrupt"
+    """No replica has the data intact."""
+    REPLY_TRIMMED = "reply-trimmed"
+    """The write is a retry of one that was applied, and the first reply is no longer stored."""
+    OUTCOME_UNKNOWN = "outcome-unknown"
+    """The write may have been applied. A retry is recognised, so it is safe."""
+    MAY_REPEAT = "may-repeat"
+    """The write may have been applied, and a retry may apply it twice."""
+    NOT_UPGRADED = "not-upgraded"
+    """The cluster's feature level is too low for the operation."""
+    BUSY = "busy"
+    """Another change of the table is under way. The same request can succeed after it."""
+    EMPTY_KEY = "empty-key"
+    """A key attribute is an empty string or binary value."""
+    TOO_DEEP = "too-deep"
+    """A value has too many levels of maps and lists."""
+    NO_SUCH_STACK = "no-such-stack"
+    """No stack has this name or id."""
+    ACCOUNT_THROTTLED = "account-throttled"
+    """The account's throughput quota is exhausted."""
+    INDEX_THROTTLED = "index-throttled"
+    """A global secondary index lacks the capacity for a write to its table."""
+
+
+def reason_of(code: str, error_type: str, message: str) -> Reason | None:
+    """Return the reason of an error from another process, which sent `code` as its value or "".
+
+    Releases up to 0.3.0 send no code. This is the only function that recognises their messages, and its texts stay as
+    they are when today's messages change. A code from a newer version counts as no reason.
+    """
+    if code:
+        return next((reason for reason in Reason if reason == code), None)
+    for reason, released_type, start, end in _RELEASED_MESSAGES:
+        if error_type == released_type and message.startswith(start) and message.endswith(end):
+            return reason
+    return None
+
+
+# Each row has a reason, the error's type, and the start and the end of its message.
+_RELEASED_MESSAGES: Final = (
+    (Reason.CORRUPT, "InternalServerError", "The data is damaged on every replica;", ""),
+    (Reason.REPLY_TRIMMED, "InternalServerError", "The operation was done before, and its answer is not kept", ""),
+    (Reason.OUTCOME_UNKNOWN, "ServiceUnavailable", "", "the write may have been applied."),
+    (Reason.MAY_REPEAT, "ServiceUnavailable", "", "A retry may apply it twice."),
+    (Reason.NOT_UPGRADED, "ValidationException", "This operation is available once all processes of the cluster", ""),
+    (Reason.NOT_UPGRADED, "ValidationError", "This operation is available once all processes of the cluster", ""),
+    (Reason.NO_SUCH_STACK, "ValidationError", "Stack ", " does not exist"),
+)
