@@ -11,15 +11,13 @@ import msgspec
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate, parse_endpoint
-from trizone.cluster.faults.model import KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
+from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.terminal import counted, print_table, printable
 
 if TYPE_CHECKING:
     from trizone.client.router_client import RouterClient
-
-DEFAULT_SECONDS = 600.0
 
 
 def _key_attribute(text: str) -> tuple[str, str]:

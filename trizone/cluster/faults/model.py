@@ -11,6 +11,8 @@ from msgspec import Meta
 from trizone.cluster.runtime.text_files import closest, suggestion
 
 PATH: Final = "/trizone/faults"
+DEFAULT_SECONDS: Final = 600.0
+"""How long a fault from the command line or the console lasts, unless the user chooses another time."""
 
 _Name = Annotated[str, Meta(min_length=1, max_length=4096)]
 _Count = Annotated[int, Meta(ge=1, le=10**9)]
