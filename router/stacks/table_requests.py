@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 import orjson
 from msgspec.structs import replace
 
+from trizone.dynamo.definition.members import index_of
 from trizone.dynamo.errors import resource_in_use
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.scaling import find_target
@@ -27,7 +28,6 @@ from trizone.router.stacks.table_definition import (
     tags_by_key,
     ttl_attribute,
 )
-from trizone.router.tables.index_definitions import index_of
 from trizone.router.tables.index_description import index_warm_units
 from trizone.router.tables.replicas import ENDING, is_replica, status_in, witnesses_of
 from trizone.router.tables.table_description import warm_units

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from trizone.dynamo.table import KeySchema, Throughput
+from trizone.dynamo.definition.members import key_schema as key_schema
+from trizone.dynamo.table import Throughput
 from trizone.dynamo.throughput_changes import decreases_today
 
 ON_DEMAND_READ_UNITS = 12_000
 ON_DEMAND_WRITE_UNITS = 4_000
 """The initial capacity of an on-demand table or index, which is also its warm throughput."""
-
-
-def key_schema(keys: KeySchema) -> list[dict[str, str]]:
-    """The KeySchema, hash attributes first."""
-    hashes = [{"AttributeName": name, "KeyType": "HASH"} for name in keys.hash]
-    return hashes + [{"AttributeName": name, "KeyType": "RANGE"} for name in keys.range]
 
 
 def warm_units(billing: str, throughput: Throughput, read: int, write: int) -> tuple[int, int]:

@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
+from trizone.dynamo.definition.members import index_of
 from trizone.dynamo.errors import validation
 from trizone.dynamo.table import Index, Table
-from trizone.router.tables.index_definitions import index_of
 from trizone.router.tables.table_checks import (
     INVALID,
     check_index_keys_are_defined,

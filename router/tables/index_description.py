@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from trizone.dynamo.definition.members import definition_of
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables.description_parts import (
     on_demand_throughput,
@@ -12,7 +13,6 @@ from trizone.router.tables.description_parts import (
     warm_throughput,
     warm_units,
 )
-from trizone.router.tables.index_definitions import definition_of
 
 
 class Counts(NamedTuple):

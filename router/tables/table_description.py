@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from trizone.dynamo.definition.members import key_schema
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import Index, Table
 from trizone.router.tables import description_parts as parts
@@ -51,7 +52,7 @@ def describe(
             {"AttributeName": name, "AttributeType": type_} for name, type_ in sorted(table.attribute_types.items())
         ],
         "TableName": table.name,
-        "KeySchema": parts.key_schema(table.keys),
+        "KeySchema": key_schema(table.keys),
         "TableStatus": status or _status(table),
         "CreationDateTime": round(table.created, 3),
         "ProvisionedThroughput": parts.provisioned_throughput(table.throughput, now),

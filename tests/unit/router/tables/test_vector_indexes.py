@@ -12,11 +12,11 @@ from tests.support.fakes.router_tables import ALL, INVALID, UNITS, Catalog, ask,
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
+from trizone.dynamo.definition.members import definition_of, index_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeyRefusal, Table
 from trizone.router.apis.dynamodb.create_table import table_of
 from trizone.router.backups.overrides import with_overrides
-from trizone.router.tables.index_definitions import definition_of, index_of
 from trizone.router.tables.index_updates import check_table_can_go
 
 Json = dict[str, Any]

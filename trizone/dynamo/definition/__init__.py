@@ -1,0 +1,6 @@
+"""Converts and copies the definitions of tables.
+
+Start with `spec.TableSpec`, the typed form in which tools hold a table's description or its CreateTable request.
+`members` converts the parts that requests and descriptions share, such as a key schema or an index, for tools and
+routers alike. Everything here is pure, and no function changes its arguments.
+"""

@@ -1,0 +1,165 @@
+"""`TableSpec`, the typed form of a table's description or CreateTable request that all tools share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, Literal
+
+from trizone.dynamo.definition import members
+from trizone.dynamo.table import Index, KeySchema, ScalarType, StreamView, Table, Throughput
+
+_INDEXES: Final = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes", "VectorIndexes")
+_COPIED: Final = (
+    *("TableName", "KeySchema", "AttributeDefinitions", *_INDEXES, "ProvisionedThroughput", "OnDemandThroughput"),
+    *("StreamSpecification", "TableClass", "Tags"),
+)
+"""The members that a new table takes from a description or schema file."""
+
+
+@dataclass(frozen=True)
+class TableSpec:
+    """What a client chooses about a table. A field that `Table` has too means the same there.
+
+    `TableSpec(KeySchema(("id",)), {"id": "S"})` is the smallest: an unnamed on-demand table with a partition key.
+    """
+
+    keys: KeySchema
+    attribute_types: dict[str, ScalarType]
+    name: str = ""
+    billing: Literal["PROVISIONED", "PAY_PER_REQUEST"] = "PAY_PER_REQUEST"
+    throughput: Throughput = field(default_factory=Throughput)
+    on_demand_read: int = -1
+    on_demand_write: int = -1
+    local_indexes: tuple[Index, ...] = ()
+    global_indexes: tuple[Index, ...] = ()
+    vector_indexes: tuple[Index, ...] = ()
+    stream_view: StreamView | None = None
+    table_class: Literal["", "STANDARD", "STANDARD_INFREQUENT_ACCESS"] = ""
+    tags: dict[str, str] = field(default_factory=dict)
+    deletion_protection: bool = False
+    # CreateTable cannot set the fields below, so `request` leaves them out.
+    ttl_attribute: str = ""
+    specified_ttl: str = ""
+    """The attribute of a CloudFormation-style TimeToLiveSpecification in a file that has no `ttl_attribute`."""
+    recovery: bool = False
+    replicas: tuple[str, ...] = ()
+    """The regions of a global table, the local one first."""
+    is_strong: bool = False
+    witnesses: tuple[str, ...] = ()
+
+    @classmethod
+    def from_request(cls, request: dict[str, Any]) -> TableSpec:
+        """Convert a well-formed CreateTable request. Use `from_json` for one that a person or a server wrote."""
+        local, global_, vector = (tuple(map(members.index_of, request.get(member, ()))) for member in _INDEXES)
+        stream = request.get("StreamSpecification", {})
+        return cls(
+            keys=members.keys_of(request),
+            attribute_types={each["AttributeName"]: each["AttributeType"] for each in request["AttributeDefinitions"]},
+            name=request.get("TableName", ""),
+            billing=request.get("BillingMode", "PROVISIONED"),
+            local_indexes=local,
+            global_indexes=global_,
+            vector_indexes=vector,
+            stream_view=stream.get("StreamViewType") if stream.get("StreamEnabled") else None,
+            table_class=request.get("TableClass", ""),
+            tags={tag["Key"]: tag["Value"] for tag in request.get("Tags", ())},
+            deletion_protection=request.get("DeletionProtectionEnabled", False),
+            **members.capacity_of(request),
+        )
+
+    @classmethod
+    def from_json(cls, content: dict[str, Any], validate: Callable[[dict[str, Any]], None]) -> TableSpec:
+        """Convert a table's description from any server, or a CreateTable request, which may be edited by hand.
+
+        The responses of ListTagsOfResource and DescribeTimeToLive may be merged into `content`. Warm throughput,
+        deletion protection, encryption, recovery and replicas are left out, because a copy does not get them.
+
+        `validate` checks the types and bounds in a CreateTable request: pass `shapes()["CreateTable"].validate`. Its
+        ApiError passes through. Raises ValueError for other mistakes in a table's definition, and LookupError,
+        TypeError or AttributeError if `content` is something else altogether.
+        """
+        given = content | content.get("Table", content.get("TableDescription", {}))
+        request = _creation_request(given)
+        validate({"TableName": "any", **request})
+        spec = cls.from_request(request)
+        _check_consistent(spec, request)
+        match given:
+            case {"TimeToLiveDescription": {"TimeToLiveStatus": "ENABLED" | "ENABLING"} as ttl}:
+                return replace(spec, ttl_attribute=ttl["AttributeName"])
+            case {"TimeToLiveSpecification": {"AttributeName": str(name), "Enabled": True | "true"}}:
+                return replace(spec, specified_ttl=name)
+        return spec
+
+    @property
+    def request(self) -> dict[str, Any]:
+        """The CreateTable request, without members that have nothing to say."""
+        optional = {
+            "StreamSpecification": self.stream_view and {"StreamEnabled": True, "StreamViewType": self.stream_view},
+            "TableClass": self.table_class,
+            "Tags": [{"Key": key, "Value": value} for key, value in self.tags.items()],
+            **members.capacity_members(self.throughput, self.on_demand_read, self.on_demand_write),
+            "LocalSecondaryIndexes": list(map(members.index_request, self.local_indexes)),
+            "GlobalSecondaryIndexes": list(map(members.index_request, self.global_indexes)),
+            "VectorIndexes": list(map(members.index_request, self.vector_indexes)),
+            "DeletionProtectionEnabled": self.deletion_protection,
+        }
+        return {
+            "TableName": self.name,
+            "BillingMode": self.billing,
+            "KeySchema": members.key_schema(self.keys),
+            "AttributeDefinitions": members.attribute_definitions(self.attribute_types),
+            **{member: value for member, value in optional.items() if value},
+        }
+
+    @property
+    def table(self) -> Table:
+        """A `Table` with only the key, the attribute types and the indexes, which is enough to validate items."""
+        table = Table(0, "", 0, self.attribute_types, self.keys, 0.0, local_indexes=self.local_indexes)
+        return table.with_derived(self.global_indexes + self.vector_indexes)
+
+    @property
+    def indexes(self) -> dict[str, Index]:
+        """The indexes of all kinds, by name."""
+        return {index.name: index for index in self.local_indexes + self.global_indexes + self.vector_indexes}
+
+    def key(self, index: str = "", role: Literal["", "HASH", "RANGE"] = "") -> dict[str, ScalarType]:
+        """Return the types of the key attributes of the table or an index: of all, or of those in one role."""
+        keys = self.indexes[index].keys if index else self.keys
+        names = {"": keys.attributes, "HASH": keys.hash, "RANGE": keys.range}[role]
+        return {name: self.attribute_types[name] for name in names}
+
+
+def _creation_request(given: dict[str, Any]) -> dict[str, Any]:
+    """Return the members of a description or request that CreateTable accepts for a copy of the table."""
+    given = given | given.get("BillingModeSummary", {}) | given.get("TableClassSummary", {})
+    request = {member: deepcopy(given[member]) for member in _COPIED if given.get(member)}
+    units = given.get("ProvisionedThroughput", {}).get("ReadCapacityUnits")
+    request["BillingMode"] = given.get("BillingMode", "PROVISIONED" if units else "PAY_PER_REQUEST")
+    for owner in (request, *request.get("GlobalSecondaryIndexes", ())):
+        owner.pop("WarmThroughput", None)
+        ceilings = {name: value for name, value in owner.pop("OnDemandThroughput", {}).items() if value > 0}
+        if request["BillingMode"] == "PAY_PER_REQUEST":
+            owner.pop("ProvisionedThroughput", None)
+            owner["OnDemandThroughput"] = ceilings
+        for name in ("ReadCapacityUnits", "WriteCapacityUnits"):  # DynamoDB's message would not name the member
+            if isinstance(owner.get("ProvisionedThroughput", {}).get(name), str):
+                raise ValueError(f"{name} must be a number, without quotes")
+    # AWS adds tags such as aws:cloudformation:stack-id, which no client may set.
+    if tags := [tag for tag in request.pop("Tags", ()) if not tag["Key"].startswith("aws:")]:
+        request["Tags"] = tags
+    return request
+
+
+def _check_consistent(spec: TableSpec, request: dict[str, Any]) -> None:
+    """Raise ValueError for a key that items cannot be checked against, or a mistake that the conversion would hide."""
+    if len(spec.keys.hash) != 1:
+        raise ValueError("KeySchema must have exactly one key of the type HASH")
+    if undefined := members.used_attributes(spec.table) - spec.attribute_types.keys():
+        raise ValueError(f"AttributeDefinitions lacks the key {min(undefined)!r}")
+    for member, by_name in (("AttributeDefinitions", spec.attribute_types), ("Tags", spec.tags)):
+        if len(by_name) < len(request.get(member, ())):
+            raise ValueError(f"{member} has two entries with the same name")
+    if request.get("StreamSpecification", {}).get("StreamEnabled") and not spec.stream_view:
+        raise ValueError("StreamSpecification lacks a StreamViewType")
