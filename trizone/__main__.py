@@ -27,7 +27,7 @@ SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 _COMMANDS = {
     ("up", "container", "stop", "logs"): ("cli.up", "add_up_commands"),
     ("run", "reset", "clock"): ("cli.single_process", "add_server_commands"),
-    ("console",): ("console.commands", "add_console_command"),
+    ("console",): ("cli.console", "add_console_command"),
     ("status", "tables", "jobs"): ("cli.status", "add_status_commands"),
     ("table",): ("cli.table", "add_table_commands"),
     ("stack",): ("cli.stacks.commands", "add_stack_commands"),

@@ -163,6 +163,11 @@ def test_a_folder_imports_only_lower_folders(package: str) -> None:
     assert not upward
 
 
+def test_only_entry_points_import_the_command_line() -> None:
+    others = [path for path in python_files(*PACKAGES) if not re.search(r"^trizone/cli/|/__main__\.py$", path)]
+    assert not [path for path in others if ("trizone", "cli") in map(_place, imported_modules(tree(path)))]
+
+
 def test_services_never_import_each_other() -> None:
     assert all(not MAY_IMPORT[service] & (SERVICES - {service}) for service in SERVICES)
 
