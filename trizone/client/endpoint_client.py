@@ -4,25 +4,26 @@ from __future__ import annotations
 
 import math
 import random
-import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from itertools import count
 from typing import Any, Final
 
+from trizone.client.dynamo_client import DELAY_MAX_S, THROTTLED, UNSIGNED, DynamoClient, RetryCallback
 from trizone.client.identity import Identity
-from trizone.client.router_client import THROTTLED, UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.dynamo.capacity import READ_UNIT_SIZE
-from trizone.dynamo.errors import ApiError
+from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.errors import CommandError
-from trizone.local.progress import warn
+from trizone.local.progress import ProgressCallback, ProgressEvent, print_progress
 
-FAILURES_MAX: Final = 6
-OUTAGE_S_MAX: Final = 35.0
-"""From the first failure. A silent server takes the whole timeout for each attempt."""
-PAUSE_S_MAX: Final = 10.0
+RETRIES_BEFORE_WARNING: Final = 6
 PAGE_ITEMS_MAX: Final = 1_000
 """Some emulators do not end a page at 1 MB."""
+_REQUIRED_MEMBERS: Final = {
+    "ListTables": ("TableNames", list),
+    "DescribeTable": ("Table", dict),
+    "Scan": ("Items", list),
+}
 
 
 class EndpointError(CommandError):
@@ -33,8 +34,16 @@ class EndpointError(CommandError):
         self.kind = kind
 
 
-class EndpointClient:
-    """It sends only `operations`. Several threads may use it. The two kinds of advice are sentences for the user."""
+class EndpointClient(DynamoClient):
+    """A client for long jobs on a server that may be DynamoDB itself or an emulator. `call` raises EndpointError.
+
+    It sends only `operations`, which must be safe to repeat, and asks `identity` for credentials before each attempt.
+    It waits with `sleep`, which may raise to end a call. The two kinds of advice are sentences for the user.
+    """
+
+    failures_max = 6
+    outage_timeout_s = 35.0  # a silent server takes the whole timeout for each attempt
+    throttled_delay_max_s = DELAY_MAX_S
 
     def __init__(
         self,
@@ -45,80 +54,79 @@ class EndpointClient:
         *,
         signing_advice: str,
         throttling_advice: str,
+        on_progress: ProgressCallback = print_progress,
     ) -> None:
-        self.endpoint = endpoint
-        self.failures_max = FAILURES_MAX
-        self._identity, self._operations, self._sleep = identity, operations, sleep
+        super().__init__(endpoint)
+        self.identity = identity
+        self._operations, self._sleep, self._on_progress = operations, sleep, on_progress
         self._signing_advice, self._throttling_advice = signing_advice, throttling_advice
-        self._client = RouterClient(endpoint, interactive=True, retries_max=0)
         self._warned: set[str] = set()
 
-    def close(self) -> None:
-        """Close its connections."""
-        self._client.close()
-
     def call(
-        self, operation: str, request: dict[str, Any], before_retry: Callable[[ApiError], None] = lambda _: None
+        self, operation: str, request: Mapping[str, Any] = {}, on_retry: RetryCallback | None = None, /, **members: Any
     ) -> dict[str, Any]:
-        """Throttling is retried without end, and an outage a few times, after ever longer pauses.
+        """Send a request and return its response. Warn once for each operation that stays throttled."""
 
-        `before_retry` sees each error that is retried. Raises CommandError.
-        """
+        def warn_of_throttling(error: ApiError) -> None:
+            if next(retries) >= RETRIES_BEFORE_WARNING and error.type in THROTTLED and operation not in self._warned:
+                self._warned.add(operation)
+                warning = f"{self.endpoint} throttles {operation}. {self._throttling_advice}"
+                self._on_progress(ProgressEvent("warning", warning))
+            if on_retry:
+                on_retry(error)
+
         assert operation in self._operations
-        failures, give_up_at = 0, math.inf
-        for attempt in count():
-            self._client.variables = self._identity()
-            try:
-                return self._checked(operation, self._client.call(operation, **request))
-            except ValueError:
-                raise self.foreign() from None
-            except ApiError as error:
-                if error.type not in THROTTLED:
-                    failures, give_up_at = failures + 1, min(give_up_at, time.monotonic() + OUTAGE_S_MAX)
-                    is_outage = failures == self.failures_max or time.monotonic() > give_up_at
-                    if error.status < 500 or error.status == 501 or is_outage:
-                        sentence = f"{operation} failed at {self.endpoint}: {error.message[:500].rstrip('. ')}."
-                        advice = f" {self._signing_advice}" if error.type in UNSIGNED else ""
-                        raise EndpointError(sentence + advice, error.type) from None
-                else:
-                    give_up_at = math.inf
-                    if attempt >= FAILURES_MAX and operation not in self._warned:
-                        self._warned.add(operation)
-                        warn(f"{self.endpoint} throttles {operation}. {self._throttling_advice}")
-                began = time.monotonic()
-                before_retry(error)
-                give_up_at += time.monotonic() - began  # waiting for units is no outage
-            self._sleep(retry_pause_s(attempt))
-        raise AssertionError
+        retries = count()
+        try:
+            response = super().call(operation, request, warn_of_throttling, **members)
+        except ValueError:
+            raise self.foreign() from None
+        except ApiError as error:
+            sentence = f"{operation} failed at {self.endpoint}: {error.message[:500].rstrip('. ')}."
+            advice = f" {self._signing_advice}" if error.type in UNSIGNED else ""
+            raise EndpointError(sentence + advice, error.type) from None
+        member, kind = _REQUIRED_MEMBERS.get(operation, ("", object))
+        if not isinstance(response.get(member), kind):
+            raise self.foreign()
+        return response
+
+    def pause(self, seconds: float) -> None:
+        """Wait with the job's own `sleep`."""
+        if seconds:
+            self._sleep(seconds)
 
     def foreign(self) -> EndpointError:
-        """The error for an answer that makes no sense."""
-        return EndpointError(f"The server at {self.endpoint} does not answer as DynamoDB does.", "HttpError")
+        """Return the error for a response that DynamoDB would not send."""
+        return EndpointError(f"The server at {self.endpoint} does not answer as DynamoDB does.", NOT_AN_API_ERROR)
 
-    def _checked(self, operation: str, answer: dict[str, Any]) -> dict[str, Any]:
-        needed = {"ListTables": ("TableNames", list), "DescribeTable": ("Table", dict), "Scan": ("Items", list)}
-        if operation in needed and not isinstance(answer.get(needed[operation][0]), needed[operation][1]):
-            raise self.foreign()
-        return answer
+    def _protocol_error(self, sentence: str) -> Exception:
+        return EndpointError(sentence)
+
+    def _may_retry(self, error: ApiError, operation: str) -> bool:  # noqa: ARG002
+        return error.status >= 500 and error.status != 501  # emulators answer 501 for what they lack
+
+    def _try(self, service: str, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
+        self.variables = self.identity()
+        return super()._try(service, method, path, headers, body)
 
 
 def retry_pause_s(attempt: int) -> float:
     """It doubles with each attempt, and has jitter."""
-    return min(PAUSE_S_MAX, 0.05 * 2.0 ** min(attempt, 10)) * random.uniform(0.6, 1)
+    return min(DELAY_MAX_S, 0.05 * 2.0 ** min(attempt, 10)) * random.uniform(0.6, 1)
 
 
 def reported_units(answer: dict[str, Any]) -> float:
-    """Of the table and its indexes. Emulators report none, or a constant."""
+    """Return the units that a response reports for the table and its indexes. Emulators report none, or a constant."""
     return float((answer.get("ConsumedCapacity") or {}).get("CapacityUnits") or 0)
 
 
 def page_units(page: dict[str, Any]) -> float:
-    """Of a consistent Scan. The items' size sets a floor."""
+    """Return the read units of a page of a consistent Scan: those reported, but at least those of its items."""
     return max(reported_units(page), 1, math.ceil(sum(map(rough_size, page["Items"])) / READ_UNIT_SIZE))
 
 
 def rough_size(item: dict[str, Any]) -> int:
-    """About the bytes of an item in DynamoDB JSON, which need not be canonical."""
+    """Estimate the bytes of an item in DynamoDB JSON, which need not be canonical."""
     return sum(len(name) + _size(each) for name, each in item.items())
 
 

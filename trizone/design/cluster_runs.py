@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
@@ -38,20 +37,14 @@ def create_tables(client: RouterClient, sample: Sample, tables: Iterable[Table] 
     for table in tables or sample.design.tables.values():
         client.send("CreateTable", table_request(table))
     for name in sample.design.tables:
-        while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":
-            time.sleep(0.02)
+        client.wait_until_created(name)
     store_sample(client, sample)
 
 
 def store_sample(client: RouterClient, sample: Sample) -> None:
     """Put the sample's items into their tables. Raises ApiError."""
-
-    def write(batch: dict[str, Any]) -> None:
-        while batch := client.call("BatchWriteItem", RequestItems=batch).get("UnprocessedItems") or {}:
-            client.pause(0.05)
-
     with ThreadPoolExecutor(WRITERS) as writers:
-        list(writers.map(write, _batches(sample)))
+        list(writers.map(client.write_all, _batches(sample)))
 
 
 def _batches(sample: Sample) -> Iterator[dict[str, Any]]:

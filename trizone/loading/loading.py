@@ -113,7 +113,7 @@ def write_items(client: RouterClient, names: Sequence[str], writes: Iterable[Bat
                 if isinstance(current, SingleWrite):
                     _send(client, current)
                 else:
-                    sent = [pool.submit(_write_batch, client, batch) for batch in current]
+                    sent = [pool.submit(client.write_all, batch) for batch in current]
                 current = next(rounds, None)
                 for future in sent:
                     future.result()
@@ -154,8 +154,3 @@ def _send(client: RouterClient, request: SingleWrite) -> None:
         if error.type not in ("ConditionalCheckFailedException", "ValidationException", "SerializationException"):
             raise
         request.refused(error)
-
-
-def _write_batch(client: RouterClient, requests: dict[str, list[Any]]) -> None:
-    while requests := client.call("BatchWriteItem", RequestItems=requests)["UnprocessedItems"]:
-        client.pause(0.2)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -111,9 +110,7 @@ def schema_with_keys(types: dict[str, str]) -> Schema:
 
 def create_table(client: RouterClient, name: str, schema: Schema) -> None:
     """Create the table and wait for it. Raises ApiError."""
-    client.send("CreateTable", schema.request | {"TableName": name})
-    while client.call("DescribeTable", TableName=name)["Table"]["TableStatus"] == "CREATING":
-        time.sleep(0.1)
+    client.create_and_wait(schema.request | {"TableName": name})
     if schema.ttl_attribute:
         wanted = {"Enabled": True, "AttributeName": schema.ttl_attribute}
         client.call("UpdateTimeToLive", TableName=name, TimeToLiveSpecification=wanted)

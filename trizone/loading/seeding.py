@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.cli.table_loading.seed_options import SUFFIX, options_of
+from trizone.client.dynamo_client import RetryCallback
 from trizone.client.router_client import RouterClient, client_error
 from trizone.client.target import Endpoint
 from trizone.cluster.system.files import sync_directory
@@ -50,7 +51,7 @@ class SeedClient(RouterClient):
         super().__init__(endpoint)
         self._file, self.record = file, SeedRecord(set(), set())
 
-    def send(self, operation: str, request: Mapping[str, Any]) -> bytes:
+    def send(self, operation: str, request: Mapping[str, Any], on_retry: RetryCallback | None = None) -> bytes:
         """Also raises HasItemsError and OSError."""
         record, table = self.record, request.get("TableName", "")
         written = [table] if operation in SINGLE_WRITES else []
@@ -61,7 +62,7 @@ class SeedClient(RouterClient):
             (record.updated if written else record.created).add(table)
             self.save()
         try:
-            return super().send(operation, request)
+            return super().send(operation, request, on_retry)
         except ApiError as error:
             if operation == "CreateTable" and error.status < 500:  # someone else may have been quicker
                 record.created.remove(table)

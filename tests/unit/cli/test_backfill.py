@@ -234,8 +234,8 @@ def test_a_silent_server_is_given_up_after_the_second_timeout(monkeypatch):
         raise unavailable("no answer")
 
     waits = []
-    monkeypatch.setattr(client, "time", SimpleNamespace(monotonic=lambda: sum(waits)))
-    monkeypatch.setattr(client.RouterClient, "call", time_out)
+    monkeypatch.setattr("trizone.client.dynamo_client.time", SimpleNamespace(monotonic=lambda: sum(waits)))
+    monkeypatch.setattr(client.DynamoClient, "_try", time_out)
     silent = client.EndpointClient(None, dict, ["Scan"], lambda _: None, signing_advice="", throttling_advice="")
     with pytest.raises(CommandError, match="no answer"):
         silent.call("Scan", {}, lambda _: waits.append(100))

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from trizone.__main__ import main
-from trizone.client.router_client import signed_headers
+from trizone.client.dynamo_client import signed_headers
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError, StorageNodeSettings, format_settings
 from trizone.errors import CommandError, SetupError
@@ -23,7 +23,7 @@ KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESS
 
 
 def test_credentials_from_a_windows_file_give_the_same_signature(monkeypatch):
-    monkeypatch.setattr("trizone.client.router_client.time", SimpleNamespace(time=lambda: 1e9))
+    monkeypatch.setattr("trizone.client.dynamo_client.time", SimpleNamespace(time=lambda: 1e9))
     from_windows = {name: value + "\r" for name, value in KEYS.items()}
     assert signed_headers("h", "/", from_windows) == signed_headers("h", "/", KEYS)
 
