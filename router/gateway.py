@@ -40,6 +40,7 @@ from trizone.router.http.messages import (
     Respond,
     may_be_retry,
     plain_response,
+    with_reason,
 )
 from trizone.router.json_protocol import JsonProtocol
 from trizone.router.plan import Immediate, Plan, Single, StalePlanError, Work, carry_out
@@ -218,7 +219,7 @@ class Gateway:
                 self._guard.require_admin(request, received.address, received.secure, route.action)
             answer = HttpResponse(200, await route.serve(received), received.request_id)
         except ApiError as error:
-            answer = _JSON.encode_error(error, received.request_id, self._arns)
+            answer = with_reason(_JSON.encode_error(error, received.request_id, self._arns), error)
         except Exception:
             _log.exception("request failed", extra={"request_id": received.request_id})
             answer = _JSON.encode_error(internal(), received.request_id, self._arns)
@@ -404,7 +405,8 @@ class _RequestHandler:
         error = error.detached()
         if self.replans and isinstance(error, TableLockedError) and self.operation.may_write:
             error = in_doubt(error.message)  # an earlier plan may have written
-        self._answer(self.protocol.encode_error(error, self.request_id, self._gateway._arns), error.type, error.message)
+        answer = self.protocol.encode_error(error, self.request_id, self._gateway._arns)
+        self._answer(with_reason(answer, error), error.type, error.message)
 
     def fail_unexpectedly(self) -> None:
         """Respond to an unexpected exception. Call it from the `except` block."""

@@ -12,17 +12,17 @@ from functools import partial
 from itertools import count
 from typing import Final, TypeAlias
 
+from trizone.cluster.failures import error_of, failed_action
 from trizone.cluster.net.owner_stream import OwnerStream
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import OUTSTANDING_MAX, REQUEST_TIME_MAX, Done
-from trizone.cluster.requests.failures import failed, failure
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.errors import MAY_REPEAT, overloaded, unavailable
+from trizone.dynamo.errors import may_repeat, overloaded, unavailable
 
 METHOD: Final = "Replicator/Strong"
 SWEEP_SECONDS: Final = 0.25
@@ -30,7 +30,7 @@ REMEMBERED_MAX: Final = 20_000
 REMEMBERED_BYTES_MAX: Final = 1 << 10
 NO_REPLICATORS: Final = "A table with strong consistency needs the router's setting `replicators`"
 
-_TOO_LARGE: Final = failed(unavailable(f"A table changed while the request was under way. {MAY_REPEAT}"))
+_TOO_LARGE: Final = failed_action(may_repeat("A table changed while the request was under way"))
 _Answer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
 
 
@@ -82,7 +82,7 @@ class JournalCalls:
 
     def _read(self, call: Call, done: Done, barrier: storage_pb2.ActionResult) -> None:
         if barrier.HasField("failure"):
-            done(failure(barrier))
+            done(error_of(barrier.failure))
         else:
             self._submit(call, done)
 
@@ -108,9 +108,9 @@ class JournalCalls:
         if (known := self._results.get(key, self._older_results.get(key))) is not None:
             answer(storage_pb2.ActionResult.FromString(known))
         elif not self._settings.replicators:
-            answer(failed(unavailable(NO_REPLICATORS)))
+            answer(failed_action(unavailable(NO_REPLICATORS)))
         elif len(self._pending) >= OUTSTANDING_MAX:
-            answer(failed(overloaded(may_have_written=False)))
+            answer(failed_action(overloaded(may_have_written=False)))
         else:
             request = regions_pb2.StrongRequest(
                 id=next(self._ids), journal=call.table.journal.id, write=write, unmetered=unmetered, brief=call.brief
@@ -148,8 +148,8 @@ class JournalCalls:
 
     def _fail(self, ids: list[int]) -> None:
         for pending in [self._pending.pop(id_) for id_ in ids]:
-            unknown = f". {MAY_REPEAT}" if pending.sent and pending.request.HasField("write") else ""
-            pending.answer(failed(unavailable(f"No replicator of this region answered in time; try again{unknown}")))
+            error = may_repeat if pending.sent and pending.request.HasField("write") else unavailable
+            pending.answer(failed_action(error("No replicator of this region answered in time; try again")))
 
     async def _expire(self) -> None:
         late = self._clock.boottime() - 2 * SWEEP_SECONDS  # the owner's own answer says more

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.cost import write_cost
-from trizone.cluster.requests.failures import failure as failure
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import CONFLICTS, ApiError
 from trizone.dynamo.table import Table
@@ -27,7 +27,7 @@ def retryable(error: ApiError) -> bool:
 def write_body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table, key: Item) -> bytes:
     """The answer to a PutItem, UpdateItem or DeleteItem `body`. Raises ApiError for a failed condition and the like."""
     if reply.HasField("failure"):
-        raise failure(reply)
+        raise error_of(reply.failure)
     if _RETURN_OPTIONS.isdisjoint(body):
         return b"{}"
     write = reply.write

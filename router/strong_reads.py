@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import table_not_found, validation
 from trizone.dynamo.keys import next_key
@@ -47,5 +47,5 @@ async def _read_one(table: Table, start: bytes, context: RequestContext) -> tupl
             await asyncio.sleep(REPLAN_PAUSE_S)
             continue
         if reply.HasField("failure"):
-            raise failure(reply)
+            raise error_of(reply.failure)
         return bool(reply.query.items), next_key(reply.query.last_key) if reply.query.last_key else partition.high

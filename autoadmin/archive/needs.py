@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.record_changes import with_records
-from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.archive.manifest import FOREVER, Period, TableManifest
 from trizone.cluster.archive.names import backup_name
 from trizone.cluster.archive.records import (
@@ -78,7 +77,7 @@ def needs_of(topology: Topology) -> dict[int, Needs]:
         needs[record.table.id] = Needs(record.table.recovery_days, follows=True)
     _add_backups(needs, topology, root)
     for key, job in JOBS.all(topology.records).items():
-        suspect = ArchiveDamagedError.named_in(job.note) if job.state == "FAILED" else ""
+        suspect = job.damaged_object if job.state == "FAILED" else ""
         source = job.details(ReadingJob).archived if job.running or suspect else None
         if source is not None and source.root == root.name and job.running:
             needs[source.table].periods += [] if source.backup else [source.period]

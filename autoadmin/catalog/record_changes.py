@@ -13,7 +13,7 @@ from trizone.cluster.catalog.mappings import MAPPINGS, check_room
 from trizone.cluster.catalog.records import CatalogRecord, RecordKind, Value, find_record
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
-from trizone.dynamo.errors import limit_exceeded, validation
+from trizone.dynamo.errors import limit_exceeded, not_upgraded, validation
 
 KEY_BYTES_MAX = 500
 """LMDB's keys have at most 511 bytes."""
@@ -78,7 +78,7 @@ def _with_bodies(catalog: Catalog, bodies: Mapping[str, bytes], base: CatalogCha
         return base
     changed |= _deleted_backups(topology, [key for key, body in changed.items() if not body])
     if not topology.enabled(Feature.CATALOG_RECORDS):
-        raise validation("This operation is available once all processes of the cluster have been upgraded")
+        raise not_upgraded()
     if any("/" not in key or len(key.encode()) > KEY_BYTES_MAX for key in changed):
         raise validation(f"The key of a catalog record is KIND/ID and has at most {KEY_BYTES_MAX} bytes")
     base = base or next_change(catalog)

@@ -11,6 +11,7 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import CountHit, FaultState
 from trizone.cluster.faults.model import Fault, FaultError
@@ -32,7 +33,7 @@ from trizone.router.faults.matching import affected, is_on_items, may_affect, me
 from trizone.router.items.members import RequestMember
 from trizone.router.plan import Plan, StalePlanError, Work, carry_out
 from trizone.router.streams.identifiers import expired_iterator
-from trizone.router.transactions.requests import canceled, reason_of, throttle_failure
+from trizone.router.transactions.requests import canceled, cancellation_reason, throttle_failure
 
 COUNT_SECONDS: Final = 10.0
 _FAILURES: Final = ("throttle", "unprocessed", "conflict", "write-conflict", "internal-error", "expired-iterator")
@@ -119,7 +120,7 @@ class FaultyRequest:
             for at, error in errors.items():
                 self._events.count(members[at].table, error)
         if group == "transaction" and (len(members) > 1 or fault.kind == "conflict"):
-            raise canceled(len(members), {at: reason_of(_failure(error)) for at, error in errors.items()})
+            raise canceled(len(members), {at: cancellation_reason(_failure(error)) for at, error in errors.items()})
         if group != "batch" or (len(errors) == len(members) and operation != "BatchExecuteStatement"):
             raise errors[0]
         response = await self._execute(batches.only(operation, body, lambda at: at not in errors), context)
@@ -156,6 +157,4 @@ def _member_error(fault: Fault, member: RequestMember, context: RequestContext) 
 
 def _failure(error: ApiError) -> storage_pb2.Failure:
     """The error of one action of a transaction."""
-    if isinstance(error, ThrottledError):
-        return throttle_failure(error)
-    return storage_pb2.Failure(type=error.type, message=error.message)
+    return throttle_failure(error) if isinstance(error, ThrottledError) else failure_of(error)

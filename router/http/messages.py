@@ -8,6 +8,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import REASON_HEADER
 from trizone.router.http.landing_page import is_browser, landing_page
 
 JSON = b"application/x-amz-json-1.0"
@@ -72,6 +74,13 @@ NO_REPLY = HttpResponse(0, b"", "")
 
 Respond: TypeAlias = Callable[[HttpResponse], None]
 Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
+
+
+def with_reason(answer: HttpResponse, error: ApiError) -> HttpResponse:
+    """Add the header with the error's reason, if it has one, to the response that reports it."""
+    if error.reason is not None:
+        answer.lines += f"{REASON_HEADER}: {error.reason}\r\n".encode()
+    return answer
 
 
 def cluster_tag(cluster_id: str) -> str:

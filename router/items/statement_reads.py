@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from trizone.cluster.cost import item_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
@@ -31,7 +32,6 @@ from trizone.router.reads.pages import Page
 from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.range_reader import read_range
 from trizone.router.reads.read_target import ReadTarget, read_target
-from trizone.router.replies import failure
 
 NARROWING_WORK_MAX = 5_000
 """Partition keys times values of a statement. Above this its ranges are read whole, which bounds the router's work."""
@@ -235,7 +235,7 @@ def _get(select: Select, row: bytes, table: Table, body: dict[str, Any], context
 
     def answer(reply: storage_pb2.Reply) -> bytes:
         if reply.HasField("failure"):
-            raise failure(reply)
+            raise error_of(reply.failure)
         return body_of(
             b',"Items":[%b]' % row_of(select, reply.item.item),
             consumed_member(

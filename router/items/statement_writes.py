@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from trizone.cluster.cost import write_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
@@ -16,6 +17,7 @@ from trizone.dynamo.expressions.key_rules import check_update_keys
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, dump
 from trizone.router.consumed import body_of, consumed_member
@@ -24,7 +26,6 @@ from trizone.router.partiql.planning import item_key
 from trizone.router.partiql.schema_checks import check_key_types
 from trizone.router.partiql.statements import Delete, Exists, Insert, Update
 from trizone.router.plan import Call, Plan, Single
-from trizone.router.replies import failure
 
 NO_KEY = "Where clause does not contain a mandatory equality on all key attributes"
 NO_CONDITION = "EXISTS() must contain a single item read with additional condition"
@@ -67,7 +68,7 @@ def plan_write(
 
     def answer(reply: storage_pb2.Reply) -> bytes:
         if reply.HasField("failure"):
-            raise write.error(failure(reply))
+            raise write.error(error_of(reply.failure))
         attributes = reply.write.attributes
         return body_of(b',"Items":[%b]' % attributes, _consumed(table, reply.write, body))
 
@@ -141,7 +142,7 @@ def _delete(statement: Delete, values: list[AttributeValue], table: Table, retur
 def _check(statement: Exists, values: list[AttributeValue], table: Table, return_old: bool) -> StatementWrite:
     key, rest = _key(statement.select.where, values, table, NO_CONDITION)
     if rest is None:
-        raise validation(NO_CONDITION)
+        raise validation(NO_CONDITION, Reason.INVALID_STATEMENT)
     row = row_key(table.keys, table.attribute_types, key)
     return StatementWrite(table, key, row, storage_pb2.Check(key=row, condition=_wire(rest, values, return_old)))
 
@@ -151,7 +152,7 @@ def _key(
 ) -> tuple[Item, tree.Condition | None]:
     found = item_key(where, values, table.keys)
     if found is None:
-        raise validation(wrong)
+        raise validation(wrong, Reason.INVALID_STATEMENT)
     check_key_types(found[0], table)
     validate_key(table, found[0])
     return found

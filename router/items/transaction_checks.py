@@ -8,6 +8,7 @@ from typing import Any, TypeAlias
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled, check_placeholders
 from trizone.dynamo.expressions.request import compile_request
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.values import Item, canonical_item
 from trizone.router.shapes.transaction_errors import table_names, wrong_region
 from trizone.router.tables.table_lookup import TABLE_ARN
@@ -57,7 +58,7 @@ def raise_invalid(count: int, invalid: Invalid) -> None:
     A key that is empty is an error of the request; all else cancels the transaction (dynoxide's captures of 2026).
     """
     for error in invalid.values():
-        if "cannot contain an empty" in error.message or error.type != "ValidationException":
+        if error.reason is Reason.EMPTY_KEY or error.type != "ValidationException":
             raise error
     if invalid:
         raise canceled(

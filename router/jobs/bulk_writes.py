@@ -9,13 +9,14 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import CONFLICTS, REPLY_TRIMMED, ApiError
+from trizone.dynamo.errors import CONFLICTS, ApiError
 from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import canonical_item, dump, load
 from trizone.router.jobs.run import JobContext
@@ -122,14 +123,14 @@ def _unwritten(
     if isinstance(reply, ApiError):
         raise reply
     if reply.HasField("failure"):
-        raise failure(reply)
+        raise error_of(reply.failure)
     again = []
     for write, result in zip(group, reply.transact.results, strict=False):  # no results: all succeeded
         if result.failure.type in CONFLICTS:
             write.operation_id = nth_operation_id(write.operation_id + 1, 0)  # the old id may replay the conflict
             again.append(write)
-        elif result.HasField("failure") and result.failure.message != REPLY_TRIMMED:
-            if (error := failure(result)).status >= 500:
+        elif result.HasField("failure") and (error := error_of(result.failure)).reason is not Reason.REPLY_TRIMMED:
+            if error.status >= 500:
                 raise error
             rejected[write.key] = error
     return again

@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.cluster.archive.encoding import ArchiveDamagedError
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.objects.store import ObjectStoreError, StoreUnavailableError
 from trizone.cluster.runtime.running_time import RunningTime
@@ -150,6 +151,8 @@ async def _with_retries(run: JobRun, work: Callable[[JobRun], Awaitable[None]]) 
             return await work(run)
         except ObjectStoreError as error:
             failure, transient = JobFailedError(error.code, str(error)), isinstance(error, StoreUnavailableError)
+            if isinstance(error, ArchiveDamagedError):
+                run.job = replace(run.job, damaged_object=error.name)
         except ApiError as error:
             failure, transient = JobFailedError(error.type, error.message), error.status >= 500
         except (JobFailedError, ClaimLostError):

@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 import msgspec
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.failures import error_of
 from trizone.cluster.ids import random_id
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import next_key
 from trizone.formats.export_lines import Records
@@ -64,7 +64,7 @@ async def _read(context: JobContext, partition: Partition, query: storage_pb2.Qu
     while True:
         reply = await context.executor.call(Call.to(partition, context.table(partition.table), query))
         if reply.HasField("failure"):
-            raise failure(reply)
+            raise error_of(reply.failure)
         if reply.query.damaged:
             raise JobFailedError("InternalServerError", "A disk was damaged during the export. Start it again")
         if not reply.query.verifying:

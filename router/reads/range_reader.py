@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from trizone.cluster.catalog.topology import Partition, Topology
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.router.context import RequestContext
 from trizone.router.reads.pages import Page
-from trizone.router.replies import failure
 
 
 async def read_range(context: RequestContext, table: Table, query: storage_pb2.Query, page: Page) -> bool:
@@ -34,7 +34,7 @@ async def read_range(context: RequestContext, table: Table, query: storage_pb2.Q
             split = partition.id
             continue
         if reply.HasField("failure"):
-            raise failure(reply)
+            raise error_of(reply.failure)
         if page.add(reply.query):
             return True
         start, end, after = (start, partition.low, b"") if reverse else (partition.high, end, b"")

@@ -14,6 +14,7 @@ import orjson
 
 from trizone.cluster.requests.call import TableLockedError
 from trizone.dynamo.errors import ApiError, unavailable
+from trizone.dynamo.reasons import Reason
 from trizone.router.context import RequestContext
 from trizone.router.stacks.losses import TableLoss
 from trizone.router.stacks.model import StackResource
@@ -29,7 +30,6 @@ TEMPLATES_WAITING_MAX: Final = 100
 
 _BUSY_TYPES: Final = ("ResourceInUseException", "ThrottlingException", "ProvisionedThroughputExceededException")
 _GONE_TYPES: Final = ("ObjectNotFoundException", "PolicyNotFoundException", "ResourceNotFoundException")
-_BUSY_TEXTS: Final = ("Only 1 online index", "ContributorInsights Status must be")
 
 _T = TypeVar("_T")
 
@@ -100,8 +100,9 @@ class StackCalls:
                 return await attempt()
             except ApiError as error:
                 now, is_outage = clock.boottime(), error.status >= 500
-                is_busy = error.type in _BUSY_TYPES or any(text in error.message for text in _BUSY_TEXTS)
-                is_busy |= isinstance(error, TableLockedError)
+                is_busy = (
+                    error.type in _BUSY_TYPES or error.reason is Reason.BUSY or isinstance(error, TableLockedError)
+                )
                 if not ((is_outage and now < answered + OUTAGE_S) or (is_busy and now < began + BUSY_S)):
                     raise
                 answered = answered if is_outage else now

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from trizone.cluster.catalog.topology import Partition, PartitionState
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, PartitionSplitError
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.context import RequestContext
-from trizone.router.replies import failure
 from trizone.router.streams.shard_ids import parse_shard_id
 
 
@@ -78,5 +78,5 @@ def _stream_reply(result: storage_pb2.Reply | ApiError) -> storage_pb2.StreamRep
     if isinstance(result, ApiError):
         raise result
     if result.HasField("failure"):
-        raise failure(result)
+        raise error_of(result.failure)
     return result.stream

@@ -7,11 +7,11 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table, TableStream
 from trizone.router.context import RequestContext
-from trizone.router.replies import failure
 from trizone.router.streams.identifiers import GET_RECORDS_BYTES_MAX, RecordPosition
 from trizone.router.streams.partitions import find_partition, find_shard, lacks_stream, read_partitions
 from trizone.router.streams.shard_ids import FIRST, first_after, shard_id
@@ -103,7 +103,7 @@ async def read_shard(
     )
     answer = await context.executor.call(Call.to(partition, table, read, request_id=context.request_id))
     if answer.HasField("failure"):
-        raise failure(answer)
+        raise error_of(answer.failure)
     reply = answer.stream
     if reply.no_shard or not (reply.known or stream.disabled):
         return EXPIRED

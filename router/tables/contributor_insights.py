@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.dynamo.errors import resource_not_found, validation
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, Insights, Table
 
 ALL_KEYS: Final = "ACCESSED_AND_THROTTLED_KEYS"
@@ -43,7 +44,8 @@ def with_insights(table: Table, body: dict[str, Any], now: float) -> Table:
     if not enable and status_of(table, index, now) == "ENABLING":
         raise validation(
             "Table or Index is not in a valid state to update Key Access Insights: "
-            "ContributorInsights Status must be ENABLED or FAILED to perform DISABLE operation."
+            "ContributorInsights Status must be ENABLED or FAILED to perform DISABLE operation.",
+            Reason.BUSY,
         )
     mode = body.get("ContributorInsightsMode", ALL_KEYS) if enable else before.mode
     if (enable, mode) == (before.enabled, before.mode):

@@ -15,6 +15,7 @@ import msgspec
 from trizone.cluster.catalog.jobs import JOBS, index_job_id
 from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError, limit_exceeded, resource_in_use, resource_not_found, validation
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput, VectorSpace
 from trizone.dynamo.throughput_changes import changed_throughput
 from trizone.router.tables import table_checks as checks
@@ -213,7 +214,8 @@ def _check_none_under_way(table: Table) -> None:
 
 def _only_one() -> ApiError:
     return limit_exceeded(
-        "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table"
+        "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table",
+        Reason.BUSY,
     )
 
 

@@ -13,9 +13,9 @@ from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.failures import error_of
 from trizone.cluster.ledger import ItemLocation
 from trizone.cluster.requests.call import StalePlanError
-from trizone.cluster.throttle_wire import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, token_mismatch, transaction_canceled, transaction_conflict, unavailable
 from trizone.dynamo.table import Table
@@ -197,9 +197,8 @@ def single_round_outcome(
 
 
 def _throttle_of(result: storage_pb2.Reply | ApiError) -> ThrottledError | None:
-    if isinstance(result, ApiError):
-        return result if isinstance(result, ThrottledError) else None
-    return error_of(result.failure) if result.HasField("failure") and result.failure.throttle else None
+    error = error_of(result.failure) if isinstance(result, storage_pb2.Reply) and result.failure.throttle else result
+    return error if isinstance(error, ThrottledError) else None
 
 
 def throttle_failure(error: ThrottledError) -> storage_pb2.Failure:
@@ -226,10 +225,10 @@ def _canceled(count: int, failures: Mapping[int, storage_pb2.Failure]) -> ApiErr
     unforeseen = [failure for failure in failures.values() if failure.type not in _CODES]
     if unforeseen:
         return unavailable(unforeseen[0].message)
-    return canceled(count, {index: reason_of(failure) for index, failure in failures.items()})
+    return canceled(count, {index: cancellation_reason(failure) for index, failure in failures.items()})
 
 
-def reason_of(failure: storage_pb2.Failure) -> dict[str, Any]:
+def cancellation_reason(failure: storage_pb2.Failure) -> dict[str, Any]:
     """A member of `CancellationReasons`."""
     reason: dict[str, Any] = {"Code": _CODES[failure.type], "Message": failure.message}
     if failure.item:

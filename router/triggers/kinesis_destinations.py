@@ -16,7 +16,12 @@ from msgspec.structs import replace
 
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.features import Feature
-from trizone.dynamo.errors import ApiError, table_not_found, validation
+from trizone.dynamo.errors import (
+    ApiError,
+    not_upgraded,
+    table_not_found,
+    validation,
+)
 from trizone.dynamo.table import KinesisDestination, Precision, Table, TableStream
 from trizone.dynamo.triggers.failures import iso_time
 from trizone.dynamo.triggers.progress import CALL_FAILED, READ_FAILED
@@ -50,7 +55,7 @@ async def enable(name: str, arn: str, precision: Precision, context: RequestCont
     check_idle(table, "UPDATING")
     _check_none_active(table)
     if not context.catalog.topology.enabled(Feature.TRIGGERS):
-        raise validation("This operation is available once all processes of the cluster have been upgraded")
+        raise not_upgraded()
     added, label = KinesisDestination(arn, "ACTIVE", precision), new_label(table, context.random.bytes(8))
     if reason := await _blocking_reason(arn, context):
         added = replace(added, status="ENABLE_FAILED", description=reason)

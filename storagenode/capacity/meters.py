@@ -11,11 +11,11 @@ from typing import TypeAlias
 from trizone.cluster.catalog.record_map import differing
 from trizone.cluster.catalog.throttling import DEFAULT_POLICY, policy_of
 from trizone.cluster.catalog.topology import Partition, Topology
-from trizone.cluster.throttle_wire import failure_of
+from trizone.cluster.failures import failure_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.regions import PRESENT
 from trizone.dynamo.table import Table
-from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle
+from trizone.dynamo.throttling import DIRECTIONS, Direction, Throttle, ThrottledError
 from trizone.dynamo.throughput_limits import Limit
 from trizone.storagenode.capacity.buckets import Bucket
 from trizone.storagenode.capacity.gate import CapacityGate
@@ -107,7 +107,7 @@ class Meters:
             limits = self._limits[table_id] = _Limits(table, partitions)
             for direction in DIRECTIONS:
                 hot = Throttle(table.name, direction, "KeyRangeThroughput", on_demand, index_name)
-                limits.hot_partition[direction], limits.shared[direction] = failure_of(hot), {}
+                limits.hot_partition[direction], limits.shared[direction] = failure_of(ThrottledError(hot)), {}
                 for name, limit in (
                     (f"table {table_id} {direction}", policy.table_limit(table, index, direction)),
                     (f"account {table.id} {direction}", policy.account_limit(table, direction)),
@@ -115,7 +115,7 @@ class Meters:
                     if limit is not None:
                         bucket = buckets[name] = self._bucket(buckets.get(name), limit, name, share)
                         throttle = Throttle(table.name, direction, limit.cause, on_demand, index_name)
-                        limits.shared[direction][bucket] = failure_of(throttle)
+                        limits.shared[direction][bucket] = failure_of(ThrottledError(throttle))
                         self.usages[table_id].of(direction).throttled.setdefault(limit.cause, 0)
                 # Prometheus's rate() would miss the first events of a new series.
                 self.usages[table_id].of(direction).throttled.setdefault(hot.cause, 0)

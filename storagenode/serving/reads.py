@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from functools import partial
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units
 from trizone.dynamo.errors import validation
@@ -22,7 +23,6 @@ from trizone.storagenode.serving.vector_searches import SearchRun, VectorSearche
 from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.changes import streams
 from trizone.storagenode.state.query import PartitionPage, reply_of
-from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.storage.errors import DAMAGE
 
 REGION_KINDS = frozenset({"read_changes", "read_region", "drop_tombstones", "digest", "read_range"})
@@ -132,7 +132,7 @@ class ReadHandler:
     def _search(self, hosted: HostedReplica, request: storage_pb2.Request, responder: Responder) -> None:
         """Even its first step waits in the backlog, so that a stream has few searches under way."""
         if not request.query.HasField("search"):
-            responder.write(failure(validation("A vector index can only be searched"), 0))
+            responder.write(failure_of(validation("A vector index can only be searched")))
             return
         run = SearchRun(self._searches, hosted, responder)
 

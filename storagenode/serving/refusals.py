@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.kinds import kind_of
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import BEYOND_REPAIR, internal
+from trizone.dynamo.errors import corrupt
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.state.addressing import range_refusal
-from trizone.storagenode.state.writes.decisions import failure
 
 Refusal = common_pb2.Refusal
 DEADLINE = Refusal(reason=Refusal.DEADLINE)
@@ -47,7 +47,7 @@ def found_damaged(hosted: HostedReplica, error: Exception, responder: Responder)
 def refuse_damaged(hosted: HostedReplica, responder: Responder) -> None:
     """Refuse so that a retry reaches an intact replica. Fail if repair is impossible and no other replica leads."""
     if hosted.health.state is HealthState.STRANDED and hosted.replica.leader in (0, hosted.replica.replica):
-        failed = failure(internal(BEYOND_REPAIR), 0)
+        failed = failure_of(corrupt())
         failed.damaged = True
         responder.write(failed)
     else:  # a router takes NOT_READY to mean that this replica leads

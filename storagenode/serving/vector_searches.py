@@ -13,6 +13,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final, TypeVar
 from zlib import crc32
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
@@ -22,7 +23,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.requests import Responder
 from trizone.storagenode.serving.backlog import Waiting
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.writes.decisions import failure
 
 if TYPE_CHECKING:
     from trizone.storagenode.vectors.cache import ReplicaBlocks, VectorCache
@@ -132,7 +132,7 @@ class SearchRun:
     def step(self) -> bool:
         """Returns whether it has answered. Raises CorruptItem and StoreError."""
         if isinstance(self._error, ImportError | MemoryError):
-            self._responder.write(failure(internal(f"A storage node cannot search vectors: {self._error!r}"), 0))
+            self._responder.write(failure_of(internal(f"A storage node cannot search vectors: {self._error!r}")))
             return True
         if self._error is not None:
             raise self._error
@@ -140,7 +140,7 @@ class SearchRun:
             self._wait_for(self._searches.load)
             return False
         if self._search is None and not self._searches.admits(self._responder):
-            self._responder.write(failure(overloaded(may_have_written=False), 0))
+            self._responder.write(failure_of(overloaded(may_have_written=False)))
             return True
         search = self._search = self._search or self._searches.begin(self._hosted, self._query)
         if not search.is_done:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from weakref import WeakSet
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.dynamo.errors import REPLY_TRIMMED, internal
+from trizone.dynamo.errors import reply_trimmed
 from trizone.storagenode.log.errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -19,7 +20,6 @@ from trizone.storagenode.space.admission import grows_data
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.commands.encrypted import decrypt_payload
 from trizone.storagenode.state.partition import Propose, Repeat
-from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.state.writes.deduplication import reply_from
 from trizone.storagenode.storage.errors import StoreError
 
@@ -113,7 +113,7 @@ class WriteHandler:
             if hosted.dropped:
                 responder.refuse(hosted.not_serving())
             else:
-                responder.write(failure(internal(REPLY_TRIMMED), 0))
+                responder.write(failure_of(reply_trimmed()))
             return
         try:
             payload = decrypt_payload(entry.payload, hosted.store.keys)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.writes import ItemWrite
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import capacity, codec
@@ -15,7 +16,6 @@ from trizone.dynamo.table import Table
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.indexes import Indexed, IndexEntries, LocalIndexes, vector_write_bytes, write_units
 from trizone.storagenode.state.transactions.marks import Marks
-from trizone.storagenode.state.writes.decisions import failure
 from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_write
 from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
@@ -183,7 +183,7 @@ class Items:
 def _refused(key: bytes, old: OldItem, error: ApiError, resting_on: int) -> Write:
     """Of the failures, DynamoDB charges only a failed condition."""
     units = capacity.write_units(old.size, 0) if error.type == CONDITION_FAILED else 0
-    return Write(key, units, (), old, Refused(error), old.size, resting_on, failure(error, old.size))
+    return Write(key, units, (), old, Refused(error), old.size, resting_on, failure_of(error, old.size))
 
 
 def _reply(write: Write) -> storage_pb2.WriteReply:

@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.codec import stamp_milliseconds
@@ -26,7 +27,7 @@ from trizone.dynamo.table import Table
 from trizone.storagenode.state.commands.regions import RegionalRow, SourcePartition, encode_regional
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
-from trizone.storagenode.state.writes.decisions import Answer, Propose, failure
+from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.state.writes.evaluation import Changed
 from trizone.storagenode.storage.store import Store, WriteBatch
 
@@ -83,9 +84,9 @@ class Regional:
         """
         table = self._items.schema
         if table is None or not table.region:
-            return Answer(failure(internal("The table is not part of a global table here"), 0), 0)
+            return Answer(failure_of(internal("The table is not part of a global table here")), 0)
         if (write.life if write.from_journal else None) != (table.journal and table.journal.id):
-            return Answer(failure(internal("The table's consistency mode has changed"), 0), 0)
+            return Answer(failure_of(internal("The table's consistency mode has changed")), 0)
         source = SourcePartition(write.life, write.source)
         seen, after = (0, 0)
         if write.position:
@@ -93,7 +94,7 @@ class Regional:
             if write.position <= seen:
                 return Answer(storage_pb2.WriteReply(taken=write.position), after)
         if not write.from_journal and (error := _refusal(write, table, wall_ms)) is not None:
-            return Answer(failure(error, 0), 0)
+            return Answer(failure_of(error), 0)
         rows = [row for row in write.rows if not write.position or row.position > seen]
         if write.from_journal:
             outcome = _Outcome([self._write_ordered(row, table, wall_ms, position) for row in rows])

@@ -8,9 +8,9 @@ from typing import Any
 
 from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.commands import DetachTable
+from trizone.dynamo.reasons import Reason, reason_of
 from trizone.errors import CommandError
 from trizone.local.terminal import printable
-from trizone.replicator.strong.journal import DISSOLVED
 
 POLL_S = 0.2
 GOES_ON = "The table is being detached, and takes no writes until a replicator has finished that."
@@ -29,7 +29,8 @@ def detach(client: ClusterClient, table: str, *, unsafe: bool) -> None:
         "acknowledged. If those regions return, they go on with a separate table of this name.",
         file=sys.stderr,
     )
-    if status is not None and status.leader and journal.state != "FORCED" and DISSOLVED not in status.trouble:
+    is_led = status is not None and status.leader and journal.state != "FORCED"
+    if is_led and reason_of(status.reason, "", status.trouble) is not Reason.DISSOLVED:
         advice = "Dissolve the table with UpdateTable, which loses nothing"
         raise CommandError(f"Another region still answers, so nothing was changed. {advice}.", code=1)
     if not unsafe:

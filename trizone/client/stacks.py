@@ -17,6 +17,7 @@ import orjson
 from trizone.client.query_protocol import form_of, result_in
 from trizone.client.router_client import ADVICE, RouterClient, client_error
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import Reason
 from trizone.errors import RefusedError
 from trizone.local.terminal import printable
 from trizone.stacks import DeployedStack
@@ -269,7 +270,7 @@ class StackClient:
         try:
             return dict(self._call("DescribeStacks", StackName=name)["Stacks"][0])
         except ApiError as error:
-            if error.type == "ValidationError" and error.message.endswith(" does not exist"):
+            if error.reason is Reason.NO_SUCH_STACK:
                 return None
             raise
 

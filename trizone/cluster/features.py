@@ -93,7 +93,7 @@ class Feature(IntEnum):
     """The internal table of the lists of attribute names that DAX clients know by number."""
     ROLL_CALL = 23
     """A restarted node asks its peers and auto-admin what they have heard of it, and auto-admin's members count their
-    flushes. Failures mark damage with a flag."""
+    flushes."""
 
     FIRST_ATTEMPTS = 24
     """Routers tag the writes of an SDK's first attempt, and leaders log their tagged ids: the TAGGED_WRITE entry."""

@@ -8,15 +8,15 @@ from typing import Any, Final, Literal, Protocol
 import orjson
 
 from trizone.cluster.clients.catalog import CatalogClient
-from trizone.cluster.features import NOT_UPGRADED, Feature
+from trizone.cluster.failures import error_of
+from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.executor import Executor
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import unavailable, validation
+from trizone.dynamo.errors import not_upgraded, unavailable
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.item import item_size
 from trizone.dynamo.keys import next_key, prefix_end, row_key
@@ -62,7 +62,7 @@ class InternalRows:
         """Have auto-admin make the table, unless it exists."""
         catalog = self._context.catalog
         if not catalog.topology.enabled(feature):
-            raise validation(NOT_UPGRADED)
+            raise not_upgraded()
         if catalog.topology.internal_table(self._purpose) is None:
             now = self._context.clock.wall()
             await catalog.changes.create_table(
@@ -112,7 +112,7 @@ class InternalRows:
             if result.failure.type == _CONDITION_FAILED:
                 return False
             if result.HasField("failure"):
-                raise failure(result)
+                raise error_of(result.failure)
         return True
 
     async def delete(self, name: str, condition: str = "", values: Item | None = None) -> bool:
@@ -126,7 +126,7 @@ class InternalRows:
             if isinstance(result, Exception):
                 raise result
             if result.HasField("failure"):
-                raise failure(result)
+                raise error_of(result.failure)
 
     async def last(self, limit: int, prefix: str, before: str = "") -> list[Item]:
         """Up to `limit` rows whose names have the prefix, in descending order from below the name `before`."""
@@ -179,7 +179,7 @@ class InternalRows:
         await self.has_table()
         reply = await self._context.executor.call(self._to_call(operation, key))
         if reply.HasField("failure") and reply.failure.type != expected:
-            raise failure(reply)
+            raise error_of(reply.failure)
         return reply
 
     def _to_call(self, operation: Any, key: bytes = b"") -> Call:

@@ -26,11 +26,14 @@ from trizone.design.report import DesignReport, LoadResult, PatternLoad
 from trizone.design.usage import PARTITIONS, PatternUse
 from trizone.design.writes import ItemWrite, changes_of
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table, Throughput
 from trizone.dynamo.throttling import PROVISIONED_EXCEEDED, THROTTLING
 from trizone.dynamo.throughput_limits import ThrottlingPolicy
 from trizone.in_process import Cluster
 
+_THROTTLED_ACTIONS: Final = {"ThrottlingError", "ProvisionedThroughputExceeded"}
+"""The codes of throttled actions in a cancelled transaction."""
 DIVISORS: Final = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000)
 """Each divides the limits of a partition."""
 REQUESTS_PER_SECOND: Final = 200
@@ -178,9 +181,10 @@ def _cause(run: _Run, client: RouterClient) -> str:
     try:
         run(client)
     except ApiError as error:
-        if error.type in (THROTTLING, PROVISIONED_EXCEEDED) or "Thro" in error.message:
-            owner = "an index" if "global secondary indexes" in error.message else "the table"
-            return "the account's quota" if "your account" in error.message else owner
+        codes = {each["Code"] for each in error.details}
+        if error.type in (THROTTLING, PROVISIONED_EXCEEDED) or codes & _THROTTLED_ACTIONS:
+            owner = "an index" if error.reason is Reason.INDEX_THROTTLED else "the table"
+            return "the account's quota" if error.reason is Reason.ACCOUNT_THROTTLED else owner
         if not error.type.startswith("Transaction"):
             raise
     return ""

@@ -1,5 +1,8 @@
 """The errors that a client sees: one type, and one factory per DynamoDB error.
 
+Older versions recognise the messages of `corrupt`, `reply_trimmed` and `may_repeat` by their text. So these must stay
+as they are while a cluster can contain release 0.3.0.
+
 A failed condition inside the store is a value, not an exception; it becomes an `ApiError` only where the answer is
 made.
 
@@ -20,9 +23,6 @@ SERVICE_NAMESPACE = "com.amazonaws.dynamodb.v20120810"
 PROTOCOL_NAMESPACE = "com.amazon.coral.service"
 VALIDATION_NAMESPACE = "com.amazon.coral.validate"
 NOT_AN_API_ERROR = "HttpError"
-REPLY_TRIMMED = "The operation was done before, and its answer is not kept any longer: look at the item"
-BEYOND_REPAIR = "The data is damaged on every replica; the log of the storage nodes says what can be done"
-"""Callers of storage nodes recognise these two by their text, so it must not change."""
 
 # Errors of the protocol layer, which are not in the service's model, carry the namespace of that layer.
 _NAMESPACES = {
@@ -105,21 +105,21 @@ def validation(message: str, reason: Reason | None = None) -> ApiError:
     return ApiError("ValidationException", message, reason=reason)
 
 
-def request_validation(message: str, current: str | None = None) -> ApiError:
+def request_validation(message: str, current: str | None = None, reason: Reason | None = None) -> ApiError:
     """`ValidationException` that both validation layers raise; `current` is the current layer's text if it differs."""
-    return ApiError("ValidationException", message, current_message=current or message)
+    return ApiError("ValidationException", message, current_message=current or message, reason=reason)
 
 
 def in_current_wording(error: ApiError) -> ApiError:
     """The error as GetItem, BatchGetItem, Query and Scan word it."""
-    return error if error.current_message is None else validation(error.current_message)
+    return error if error.current_message is None else validation(error.current_message, error.reason)
 
 
 def in_envelope(error: ApiError) -> ApiError:
     """The error as PutItem, UpdateItem and DeleteItem word it: the current layer's text behind a count."""
     if error.current_message is None:
         return error
-    return validation(f"1 validation error detected: {error.current_message}")
+    return validation(f"1 validation error detected: {error.current_message}", error.reason)
 
 
 def serialization(message: str) -> ApiError:
@@ -203,9 +203,9 @@ def token_mismatch() -> ApiError:
     )
 
 
-def limit_exceeded(message: str) -> ApiError:
+def limit_exceeded(message: str, reason: Reason | None = None) -> ApiError:
     """`LimitExceededException`."""
-    return ApiError("LimitExceededException", message)
+    return ApiError("LimitExceededException", message, reason=reason)
 
 
 def internal(
@@ -215,19 +215,41 @@ def internal(
     return ApiError("InternalServerError", message, status=500)
 
 
-def unavailable(message: str) -> ApiError:
+def corrupt() -> ApiError:
+    """`InternalServerError` for data that no replica has intact."""
+    message = "The data is damaged on every replica; the log of the storage nodes says what can be done"
+    return ApiError("InternalServerError", message, status=500, reason=Reason.CORRUPT)
+
+
+def reply_trimmed() -> ApiError:
+    """`InternalServerError` for the retry of a write that was applied too long ago."""
+    message = "The operation was done before, and its answer is not kept any longer: look at the item"
+    return ApiError("InternalServerError", message, status=500, reason=Reason.REPLY_TRIMMED)
+
+
+def not_upgraded() -> ApiError:
+    """`ValidationException` for an operation that needs a higher feature level."""
+    message = "This operation is available once all processes of the cluster have been upgraded"
+    return validation(message, Reason.NOT_UPGRADED)
+
+
+def unavailable(message: str, reason: Reason | None = None) -> ApiError:
     """`ServiceUnavailable` (503): no leader could be reached in time; SDKs retry it."""
-    return ApiError("ServiceUnavailable", message, status=503)
+    return ApiError("ServiceUnavailable", message, status=503, reason=reason)
 
 
 OUTCOME_UNKNOWN = "The outcome is unknown: the write may have been applied."
 MAY_REPEAT = f"{OUTCOME_UNKNOWN} A retry may apply it twice."
-"""In place of that, for a table with strong consistency, which does not recognize a retry."""
 
 
-def in_doubt(reason: str) -> ApiError:
-    """A write was refused for this reason, but an earlier try of it may have been applied."""
-    return unavailable(f"{reason.rstrip('.')}. {OUTCOME_UNKNOWN}")
+def in_doubt(cause: str) -> ApiError:
+    """`ServiceUnavailable` for a write that failed with this cause, but may have been applied."""
+    return unavailable(f"{cause.rstrip('.')}. {OUTCOME_UNKNOWN}")
+
+
+def may_repeat(cause: str) -> ApiError:
+    """As `in_doubt`, for a table with strong consistency, which does not recognize a retry."""
+    return unavailable(f"{cause.rstrip('.')}. {MAY_REPEAT}", Reason.MAY_REPEAT)
 
 
 def overloaded(*, may_have_written: bool) -> ApiError:

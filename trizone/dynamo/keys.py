@@ -15,6 +15,7 @@ from hashlib import blake2b
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.item import binary_size, text_size
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.dynamo.vectors.floats import check_vector
@@ -255,10 +256,13 @@ def wrong_key() -> ApiError:
 def empty_key(name: str, kind: ScalarType, index: str = "") -> ApiError:
     """An empty string or binary for a key attribute of the table, or of the index with this name."""
     if not index:
-        return validation(f"One or more parameter values are not valid. {_empty_text(kind)} Key: {name}")
+        return validation(
+            f"One or more parameter values are not valid. {_empty_text(kind)} Key: {name}", Reason.EMPTY_KEY
+        )
     return validation(
         "One or more parameter values are not valid. A value specified for a secondary index key is not supported. "
-        f"{_empty_text(kind)} IndexName: {index}, IndexKey: {name}"
+        f"{_empty_text(kind)} IndexName: {index}, IndexKey: {name}",
+        Reason.EMPTY_KEY,
     )
 
 
@@ -307,7 +311,8 @@ def _check_index_value(index: Index, name: str, kind: ScalarType, value: Attribu
     if updated:
         raise validation(
             "One or more parameter values are not valid. The update expression attempted to update a secondary index "
-            f"key to a value that is not supported. {_empty_text(kind)}"
+            f"key to a value that is not supported. {_empty_text(kind)}",
+            Reason.EMPTY_KEY,
         )
     raise empty_key(name, kind, index.name)
 

@@ -20,8 +20,6 @@ class Reason(StrEnum):
     """No replica has the data intact."""
     REPLY_TRIMMED = "reply-trimmed"
     """The write is a retry of one that was applied, and the first reply is no longer stored."""
-    OUTCOME_UNKNOWN = "outcome-unknown"
-    """The write may have been applied. A retry is recognised, so it is safe."""
     MAY_REPEAT = "may-repeat"
     """The write may have been applied, and a retry may apply it twice."""
     NOT_UPGRADED = "not-upgraded"
@@ -32,6 +30,10 @@ class Reason(StrEnum):
     """A key attribute is an empty string or binary value."""
     TOO_DEEP = "too-deep"
     """A value has too many levels of maps and lists."""
+    INVALID_STATEMENT = "invalid-statement"
+    """A PartiQL statement lacks a part that its operation needs, such as the whole key."""
+    DISSOLVED = "dissolved"
+    """The table's strong consistency across regions has ended."""
     NO_SUCH_STACK = "no-such-stack"
     """No stack has this name or id."""
     ACCOUNT_THROTTLED = "account-throttled"
@@ -58,9 +60,9 @@ def reason_of(code: str, error_type: str, message: str) -> Reason | None:
 _RELEASED_MESSAGES: Final = (
     (Reason.CORRUPT, "InternalServerError", "The data is damaged on every replica;", ""),
     (Reason.REPLY_TRIMMED, "InternalServerError", "The operation was done before, and its answer is not kept", ""),
-    (Reason.OUTCOME_UNKNOWN, "ServiceUnavailable", "", "the write may have been applied."),
     (Reason.MAY_REPEAT, "ServiceUnavailable", "", "A retry may apply it twice."),
     (Reason.NOT_UPGRADED, "ValidationException", "This operation is available once all processes of the cluster", ""),
     (Reason.NOT_UPGRADED, "ValidationError", "This operation is available once all processes of the cluster", ""),
     (Reason.NO_SUCH_STACK, "ValidationError", "Stack ", " does not exist"),
+    (Reason.DISSOLVED, "", "The table's strong consistency across regions has ended", ""),
 )

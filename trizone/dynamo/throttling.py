@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, TypeAlias, get_args
 import msgspec
 
 from trizone.dynamo.errors import ApiError
+from trizone.dynamo.reasons import Reason
 
 Direction: TypeAlias = Literal["Read", "Write"]
 Cause: TypeAlias = Literal["ProvisionedThroughput", "KeyRangeThroughput", "AccountLimit", "MaxOnDemandThroughput"]
@@ -78,28 +79,30 @@ class ThrottledError(ApiError):
     """The response to a throttled request. SDKs retry both of its types."""
 
     def __init__(self, throttle: Throttle) -> None:
-        super().__init__(*_type_and_text(throttle))
+        is_back_pressure = bool(throttle.index) and throttle.direction == "Write"
+        reason = Reason.INDEX_THROTTLED if is_back_pressure else None
+        reason = Reason.ACCOUNT_THROTTLED if throttle.cause == "AccountLimit" else reason
+        super().__init__(*_type_and_text(throttle, is_back_pressure), reason=reason)
         self.throttle = throttle
 
     def reasons_member(self, table_arn: str) -> dict[str, Any]:
         """The body's member with the reason. DynamoDB omits it for reads of a hot on-demand partition."""
         throttle = self.throttle
-        if self.message == _SCALING and throttle.direction == "Read":
+        if throttle.cause == "KeyRangeThroughput" and throttle.on_demand and throttle.direction == "Read":
             return {}
         resource = f"{table_arn}/index/{throttle.index}" if throttle.index else table_arn
         name = "throttlingReasons" if self.type == THROTTLING else "ThrottlingReasons"
         return {name: [{"reason": throttle.reason, "resource": resource}]}
 
 
-def _type_and_text(throttle: Throttle) -> tuple[str, str]:
+def _type_and_text(throttle: Throttle, is_back_pressure: bool) -> tuple[str, str]:
     if throttle.cause == "AccountLimit":
         return THROTTLING, _ACCOUNT  # boto3's default mode would not retry RequestLimitExceeded
     if throttle.cause == "MaxOnDemandThroughput":
         return THROTTLING, _MAXIMUM
-    back_pressure = bool(throttle.index) and throttle.direction == "Write"
     if throttle.cause == "KeyRangeThroughput" and throttle.on_demand:
-        return THROTTLING, _SCALING_INDEX if back_pressure else _SCALING
-    return PROVISIONED_EXCEEDED, _PROVISIONED_INDEX if back_pressure else _PROVISIONED
+        return THROTTLING, _SCALING_INDEX if is_back_pressure else _SCALING
+    return PROVISIONED_EXCEEDED, _PROVISIONED_INDEX if is_back_pressure else _PROVISIONED
 
 
 def control_plane_throttled() -> ApiError:

@@ -17,6 +17,7 @@ import orjson
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, request_validation, serialization, validation
 from trizone.dynamo.item_scan import scan_item
+from trizone.dynamo.reasons import Reason
 
 AttributeValue: TypeAlias = dict[str, Any]
 """One tagged value, such as {"S": "x"} or {"M": {"a": {"N": "1"}}}."""
@@ -265,6 +266,7 @@ def too_deep() -> ApiError:
     return request_validation(
         "Nesting Levels have exceeded supported limits: "
         "Attributes in the item have nested levels beyond supported limit",
+        reason=Reason.TOO_DEEP,
     )
 
 

@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Final
 
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.reasons import Reason
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.descriptions import execution_status
 from trizone.router.apis.cloudformation.request import Body, PlannedInput, StackRequest
@@ -102,7 +103,7 @@ async def create_change_set(request: StackRequest) -> Body:
         await store.drop_change_sets(stack, [known])
     if body.get("ChangeSetType") != "CREATE":
         if stack is None:
-            raise validation(f"Stack [{request.name}] does not exist")
+            raise validation(f"Stack [{request.name}] does not exist", Reason.NO_SUCH_STACK)
         if body.get("OnStackFailure") == "DELETE":
             raise validation("OnStackFailure can be DELETE only if the ChangeSetType is CREATE.")
         _check_updatable(stack)

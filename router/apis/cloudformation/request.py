@@ -11,6 +11,7 @@ import orjson
 from msgspec.structs import replace
 
 from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.reasons import Reason
 from trizone.router.apis.cloudformation import names
 from trizone.router.apis.cloudformation.protocol import decoded
 from trizone.router.apis.cloudformation.rehearsal import rehearse
@@ -60,7 +61,9 @@ class StackRequest:
     async def stack(self) -> Stack:
         """The stack, which must exist. Clients rely on the error's text."""
         if (stack := await self.find()) is None:
-            raise validation(f"Stack with id {self.body.get('StackName', self.name)} does not exist")
+            raise validation(
+                f"Stack with id {self.body.get('StackName', self.name)} does not exist", Reason.NO_SUCH_STACK
+            )
         return stack
 
     async def change_set(self) -> tuple[Stack, ChangeSet]:

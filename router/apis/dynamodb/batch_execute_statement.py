@@ -8,6 +8,7 @@ from typing import Any
 import orjson
 
 from trizone.cluster.cost import FREE, Cost, item_cost, write_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
 from trizone.dynamo.keys import row_key
@@ -26,7 +27,6 @@ from trizone.router.partiql.parse import check_together, parse
 from trizone.router.partiql.schema_checks import selected_key
 from trizone.router.partiql.statements import Exists, Select, Statement, is_read, source_of
 from trizone.router.plan import Call, Plan, StalePlanError, Work
-from trizone.router.replies import failure
 from trizone.router.tables.table_lookup import own_table_name
 
 _NO_KEY = "Select statements within BatchExecuteStatement must specify the primary key in the where clause."
@@ -150,7 +150,7 @@ async def _carry_out(members: list[_Member], context: RequestContext) -> None:
             continue
         member.reply = result
         if result.HasField("failure"):
-            error = failure(result)
+            error = error_of(result.failure)
             member.error = error if member.write is None else member.write.error(error)
 
 

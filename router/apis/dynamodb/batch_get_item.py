@@ -8,6 +8,7 @@ from typing import Any
 import orjson
 
 from trizone.cluster.cost import FREE, Cost, item_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.compile import Compiled
@@ -24,7 +25,7 @@ from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weigh
 from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
 from trizone.router.plan import Call, Plan, Work
-from trizone.router.replies import failure, retryable
+from trizone.router.replies import retryable
 
 KEYS_MAX = 100
 ANSWER_BYTES_MAX = 16 << 20
@@ -132,7 +133,7 @@ class _ResponseBuilder:
     def add(self, part: _Wanted, raw: Any, result: storage_pb2.Reply | ApiError) -> None:
         """Add one key's result. Raises ApiError for an error that is not retryable."""
         if not isinstance(result, ApiError) and result.HasField("failure"):
-            result = failure(result)
+            result = error_of(result.failure)
         if isinstance(result, ApiError):
             if not retryable(result):
                 raise result

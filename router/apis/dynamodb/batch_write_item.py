@@ -11,6 +11,7 @@ import orjson
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import StalePlanError, TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.wire import storage_pb2
@@ -28,7 +29,7 @@ from trizone.router.http.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weigh
 from trizone.router.items.members import batch_items
 from trizone.router.items.tables import with_tables
 from trizone.router.plan import Call, Plan, Work
-from trizone.router.replies import failure, retryable
+from trizone.router.replies import retryable
 from trizone.router.transactions.requests import partition_id
 
 REQUESTS_MAX = 25
@@ -225,7 +226,7 @@ def _distribute(
         for write in members:
             result = next(replies)
             if result is not _DONE and (isinstance(result, ApiError) or result.HasField("failure")):
-                error = result if isinstance(result, ApiError) else failure(result)
+                error = result if isinstance(result, ApiError) else error_of(result.failure)
                 if isinstance(error, TableLockedError) and not all(isinstance(r, TableLockedError) for r in results):
                     raise in_doubt(error.message)  # other members may be written
                 if not retryable(error):

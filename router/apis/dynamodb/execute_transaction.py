@@ -9,6 +9,7 @@ from typing import Any
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.keys import row_key
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.access.statement_permissions import PARTIQL_ACTIONS, on_statements
@@ -19,7 +20,7 @@ from trizone.router.context import RequestContext
 from trizone.router.http.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import statement_items
 from trizone.router.items.statement_reads import projection_of, row_of
-from trizone.router.items.statement_writes import DUPLICATE, NO_CONDITION, NO_KEY, StatementWrite, write_of
+from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
 from trizone.router.partiql.parse import Parsed, check_together, parse
 from trizone.router.partiql.schema_checks import selected_key
@@ -113,7 +114,7 @@ def _plan_reads(
         try:
             reads.append(_read(index, selects[index], each.values, tables[each.table]))
         except ApiError as error:
-            _sort_out(index, error, invalid, whole=(_NO_READ_KEY,))
+            _sort_out(index, error, invalid)
     check_items_once(reads)
     raise_invalid(len(statements), invalid)
 
@@ -130,7 +131,7 @@ def _plan_reads(
 def _read(index: int, select: Select, values: list[AttributeValue], table: Table) -> Read:
     key = selected_key(select, values, table)
     if key is None:
-        raise validation(_NO_READ_KEY)
+        raise validation(_NO_READ_KEY, Reason.INVALID_STATEMENT)
     return Read(index, table, row_key(table.keys, table.attribute_types, key), projection_of(select))
 
 
@@ -146,7 +147,7 @@ def _plan_writes(
         try:
             writes[index] = _write(each, tables[each.table])
         except ApiError as error:
-            _sort_out(index, error, invalid, whole=(NO_KEY, NO_CONDITION))
+            _sort_out(index, error, invalid)
     members = [
         TransactionAction(index, each.table, each.key, each.row, _action(each)) for index, each in writes.items()
     ]
@@ -194,9 +195,9 @@ def _with_duplicates(error: ApiError, writes: dict[int, StatementWrite]) -> ApiE
     return transaction_canceled(reasons)
 
 
-def _sort_out(index: int, error: ApiError, invalid: Invalid, whole: Sequence[str]) -> None:
+def _sort_out(index: int, error: ApiError, invalid: Invalid) -> None:
     """An invalid statement rejects the request; values that do not fit the table cancel the transaction."""
-    if error.message in whole:
+    if error.reason is Reason.INVALID_STATEMENT:
         raise _of_statement(index, error.message)
     invalid[index] = error
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from trizone.cluster.cost import item_cost
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_current_wording
 from trizone.dynamo.expressions.key_rules import check_key_paths
@@ -20,7 +21,6 @@ from trizone.router.http.request_weight import FEW_CALLS
 from trizone.router.items.members import one_item
 from trizone.router.items.tables import with_table
 from trizone.router.plan import Call, Plan, Single
-from trizone.router.replies import failure
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -46,7 +46,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 def _body(reply: storage_pb2.Reply, body: dict[str, Any], table: Table) -> bytes:
     if reply.HasField("failure"):
-        raise failure(reply)
+        raise error_of(reply.failure)
     item = reply.item.item
     if "ReturnConsumedCapacity" not in body:
         return b'{"Item":%b}' % item if item else b"{}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from trizone.cluster.failures import error_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions.key_rules import check_filter_keys, check_key_paths
@@ -22,7 +23,6 @@ from trizone.router.reads.pages import PAGE_BYTES_MAX, Page, canonical_start_key
 from trizone.router.reads.query_range import QueryRange
 from trizone.router.reads.range_reader import first_partition, query_call, read_range
 from trizone.router.reads.read_target import ReadTarget, find_target
-from trizone.router.replies import failure
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
@@ -70,7 +70,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 def _body(reply: storage_pb2.Reply, body: dict[str, Any], target: ReadTarget, keys: QueryRange) -> bytes:
     if reply.HasField("failure"):
-        raise failure(reply)
+        raise error_of(reply.failure)
     page = Page(0)
     page.add(reply.query)
     page.end_in(keys)

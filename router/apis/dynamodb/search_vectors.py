@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from trizone.cluster.catalog.topology import Partition
+from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.wire import storage_pb2
@@ -26,7 +27,6 @@ from trizone.router.items.tables import with_table
 from trizone.router.plan import Plan, StalePlanError, Work
 from trizone.router.reads.nearest import BestHits
 from trizone.router.reads.range_reader import query_call
-from trizone.router.replies import failure
 
 TOP_K_MAX: Final = 100
 ROUND_BYTES: Final = 1 << 20
@@ -119,7 +119,7 @@ async def _ask_partition(
     part.MergeFrom(query)
     reply = await context.executor.call(query_call(context, rows, part, partition))
     if reply.HasField("failure"):
-        raise failure(reply)
+        raise error_of(reply.failure)
     nearest.add(common, reply.query)
 
 

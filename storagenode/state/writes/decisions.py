@@ -7,8 +7,6 @@ from typing import TypeAlias
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError
-from trizone.dynamo.values import dump
 
 Result: TypeAlias = storage_pb2.WriteReply | storage_pb2.TransactReply
 """The reply to an accepted write."""
@@ -42,9 +40,3 @@ class Repeat(msgspec.Struct, frozen=True):
 
 
 Decision: TypeAlias = Propose | Answer | Repeat
-
-
-def failure(error: ApiError, size: int) -> storage_pb2.Failure:
-    """The wire form of a client error. `size` is that of the item read, which is charged as capacity."""
-    item = dump(error.item) if error.item else b""
-    return storage_pb2.Failure(type=error.type, message=error.message, item=item, size=size)

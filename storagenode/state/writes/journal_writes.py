@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.writes import operation_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import unavailable, validation
 from trizone.dynamo.table import Table
 from trizone.storagenode.state.items import Items
-from trizone.storagenode.state.writes.decisions import Answer, failure
+from trizone.storagenode.state.writes.decisions import Answer
 from trizone.storagenode.state.writes.evaluation import Changed
 
 REPLY_BYTES: Final = 512 << 10
@@ -21,7 +22,7 @@ def evaluate(items: Items, request: storage_pb2.Request, applied_schema: Table |
     reply, size = storage_pb2.TransactReply(), 0
     if not request.evaluate.actions:
         if applied_schema is None or applied_schema.journal is None:  # the next leader might take a direct write
-            return Answer(failure(unavailable("The partition does not refuse direct writes yet"), 0), 0)
+            return Answer(failure_of(unavailable("The partition does not refuse direct writes yet")), 0)
         reply.occupied = not items.is_empty
     for action, admitted in zip(request.evaluate.actions, request.evaluate.admitted, strict=True):
         write, row = items.evaluate(operation_of(action), request.brief), reply.rows.add()
@@ -44,4 +45,4 @@ def evaluate(items: Items, request: storage_pb2.Request, applied_schema: Table |
 def refuse_direct(request: storage_pb2.Request, first: int) -> Answer:
     """The answer to a request's calls from index `first` on, which have bypassed the journal."""
     error = validation("A table with strong consistency across regions takes writes only through its journal")
-    return Answer(failure(error, 0), 0, calls=max(1, request.count - first))
+    return Answer(failure_of(error), 0, calls=max(1, request.count - first))

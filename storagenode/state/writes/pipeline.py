@@ -12,6 +12,7 @@ from contextlib import suppress
 from math import inf
 from typing import Final
 
+from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX, operation_of
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import write_units
@@ -25,7 +26,7 @@ from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.transactions.marks import mark_of
 from trizone.storagenode.state.transactions.tokens import TokenRow, Tokens
 from trizone.storagenode.state.writes.calls import WriteCall, calls_of, tags_of
-from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose, failure
+from trizone.storagenode.state.writes.decisions import Answer, Decision, Propose
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.state.writes.evaluation import Changed, Refused, decide_write
 from trizone.storagenode.state.writes.metering import UNMETERED
@@ -178,7 +179,7 @@ class WriteRun:
             isinstance(transaction, storage_pb2.Prepare)
             and abs(self._wall_ms - transaction.started_ms) > PREPARE_MS_MAX
         ):
-            late = failure(unavailable("The transaction took too long, or the clocks of the cluster differ"), 0)
+            late = failure_of(unavailable("The transaction took too long, or the clocks of the cluster differ"))
             results = [storage_pb2.ActionResult(failure=late)] * len(transaction.actions)
             return Answer(storage_pb2.TransactReply(results=results), 0)
         return self._tokens.earlier_answer(transaction.transaction, transaction.payload, self._stamp)

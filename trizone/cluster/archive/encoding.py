@@ -43,11 +43,6 @@ class ArchiveDamagedError(ObjectStoreError):
         super().__init__(f"The archive's object {name} is damaged or missing")
         self.name = name
 
-    @classmethod
-    def named_in(cls, note: str) -> str:
-        """The object in the note of a job that failed with this error; "" for any other note."""
-        return note.partition("object ")[2].partition(" is ")[0] if note.startswith(cls.code) else ""
-
 
 class ArchiveKeyError(ObjectStoreError):
     """An object's key cannot be used. That says nothing about the object."""

@@ -61,6 +61,8 @@ class Job(msgspec.Struct, frozen=True, omit_defaults=True):
     """How many workers have claimed it since it last made progress."""
     cancelling: bool = False
     """A user asked to cancel it, and its worker has not stopped yet."""
+    damaged_object: str = ""
+    """The key of the archive's object that made it fail, which auto-admin then checks."""
 
     @property
     def running(self) -> bool:

@@ -6,7 +6,12 @@ from math import inf
 
 from trizone.cluster.requests.call import Call, is_client_read, may_be_dropped, settles
 from trizone.cluster.requests.pending import PendingRequest
-from trizone.dynamo.errors import OUTCOME_UNKNOWN, ApiError, overloaded, unavailable
+from trizone.dynamo.errors import (
+    ApiError,
+    in_doubt,
+    overloaded,
+    unavailable,
+)
 
 
 class ClientDeadlines(dict[str, tuple[float, bool]]):
@@ -34,4 +39,4 @@ def out_of_time(request: PendingRequest) -> ApiError:
     if not request.hops and not request.pauses:
         return overloaded(may_have_written=may_have_written)
     text = "No leader of the item's partition answered in time; try again"
-    return unavailable(f"{text}. {OUTCOME_UNKNOWN}" if may_have_written else text)
+    return in_doubt(text) if may_have_written else unavailable(text)

@@ -17,6 +17,7 @@ from itertools import count
 from typing import Protocol, TypeAlias
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, Topology
+from trizone.cluster.failures import is_corruption
 from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 from trizone.cluster.net.transport import Transport
@@ -47,7 +48,12 @@ from trizone.cluster.requests.routing import (
 )
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import common_pb2, storage_pb2
-from trizone.dynamo.errors import BEYOND_REPAIR, ApiError, internal, overloaded, unavailable
+from trizone.dynamo.errors import (
+    ApiError,
+    corrupt,
+    overloaded,
+    unavailable,
+)
 
 TICK = 0.020
 """Seconds between checks for ended backoffs and silent nodes while requests are outstanding."""
@@ -303,13 +309,7 @@ class Executor:
                 if request.hops or request.pauses:
                     self.retries.refill(request.partition.id)
             # Any kind of call can meet damage, and a caller that expects no failure would see an empty result.
-            is_damaged = result == "failure" and self._is_damage(reply.failure)
-            self._finish(request, internal(BEYOND_REPAIR) if is_damaged else reply)
-
-    def _is_damage(self, failure: storage_pb2.Failure) -> bool:
-        if self.topology.enabled(Feature.ROLL_CALL):
-            return failure.damaged
-        return failure.message == BEYOND_REPAIR  # older nodes send only the text
+            self._finish(request, corrupt() if result == "failure" and is_corruption(reply.failure) else reply)
 
     def _refused(self, request: PendingRequest, node: int, refusal: common_pb2.Refusal) -> None:
         if refusal.HasField("split"):

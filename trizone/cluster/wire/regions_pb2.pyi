@@ -240,7 +240,7 @@ class StatusReply(_message.Message):
     def __init__(self, region: _Optional[str] = ..., replicator: _Optional[str] = ..., links: _Optional[_Iterable[_Union[LinkStatus, _Mapping]]] = ..., peers: _Optional[_Iterable[_Union[PeerStatus, _Mapping]]] = ..., journals: _Optional[_Iterable[_Union[JournalStatus, _Mapping]]] = ...) -> None: ...
 
 class JournalStatus(_message.Message):
-    __slots__ = ("table", "state", "regions", "witness", "leader", "epoch", "kept", "unapplied", "silent", "trouble", "writes", "conflicts", "standby")
+    __slots__ = ("table", "state", "regions", "witness", "leader", "epoch", "kept", "unapplied", "silent", "trouble", "writes", "conflicts", "standby", "reason")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     REGIONS_FIELD_NUMBER: _ClassVar[int]
@@ -254,6 +254,7 @@ class JournalStatus(_message.Message):
     WRITES_FIELD_NUMBER: _ClassVar[int]
     CONFLICTS_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     table: str
     state: str
     regions: _containers.RepeatedScalarFieldContainer[str]
@@ -267,7 +268,8 @@ class JournalStatus(_message.Message):
     writes: int
     conflicts: int
     standby: bool
-    def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: bool = ...) -> None: ...
+    reason: str
+    def __init__(self, table: _Optional[str] = ..., state: _Optional[str] = ..., regions: _Optional[_Iterable[str]] = ..., witness: _Optional[str] = ..., leader: _Optional[str] = ..., epoch: _Optional[int] = ..., kept: _Optional[int] = ..., unapplied: _Optional[int] = ..., silent: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., writes: _Optional[int] = ..., conflicts: _Optional[int] = ..., standby: bool = ..., reason: _Optional[str] = ...) -> None: ...
 
 class LinkStatus(_message.Message):
     __slots__ = ("table", "region", "state", "pending", "lag_seconds", "sent", "conflicts", "parked", "last_error", "last_error_ms")

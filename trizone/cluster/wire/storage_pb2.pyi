@@ -756,20 +756,22 @@ class QueryReply(_message.Message):
     def __init__(self, items: _Optional[bytes] = ..., count: _Optional[int] = ..., scanned_count: _Optional[int] = ..., size: _Optional[int] = ..., last_key: _Optional[bytes] = ..., last_key_attributes: _Optional[bytes] = ..., fetched_units: _Optional[int] = ..., hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., verifying: bool = ..., damaged: bool = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("type", "message", "item", "size", "throttle", "damaged")
+    __slots__ = ("type", "message", "item", "size", "throttle", "damaged", "reason")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ITEM_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
     THROTTLE_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     type: str
     message: str
     item: bytes
     size: int
     throttle: bytes
     damaged: bool
-    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ..., damaged: bool = ...) -> None: ...
+    reason: str
+    def __init__(self, type: _Optional[str] = ..., message: _Optional[str] = ..., item: _Optional[bytes] = ..., size: _Optional[int] = ..., throttle: _Optional[bytes] = ..., damaged: bool = ..., reason: _Optional[str] = ...) -> None: ...
 
 class StatisticsReply(_message.Message):
     __slots__ = ("items", "size", "local_indexes", "index_lacks", "reader_position", "archive")

@@ -21,7 +21,8 @@ from trizone.dynamo.expressions.shape import check_condition, check_projection, 
 from trizone.dynamo.expressions.tree import Condition, Projection, Update, encode
 from trizone.dynamo.expressions.update_size import UpdateSize
 from trizone.dynamo.item import value_size
-from trizone.dynamo.values import AttributeValue, canonical_value, too_deep
+from trizone.dynamo.reasons import Reason
+from trizone.dynamo.values import AttributeValue, canonical_value
 
 EXPRESSION_SIZE_MAX = 4096
 """UTF-8 bytes of one expression."""
@@ -379,7 +380,7 @@ def _check_value(key: str, value: Any) -> None:
     try:
         canonical_value(value)
     except ApiError as error:
-        if error.type != "ValidationException" or error.message == too_deep().message:
+        if error.type != "ValidationException" or error.reason is Reason.TOO_DEEP:
             raise
         raise ApiError(
             error.type,

@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
@@ -107,7 +107,7 @@ class JournalApplier:
                 if isinstance(result, ApiError):
                     raise result
                 if result.HasField("failure"):
-                    raise failure(result)
+                    raise error_of(result.failure)
         except (StalePlanError, NotInRegionError):
             return False
         except ApiError as error:

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.catalog.witnesses import WITNESSES
+from trizone.cluster.failures import error_of
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
-from trizone.cluster.requests.failures import failure
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.wire import regions_pb2, storage_pb2
@@ -133,7 +133,7 @@ class JournalFounding:
         async def ask(partition: Partition) -> bool:
             reply = await executor.call(Call.to(partition, table, storage_pb2.Evaluate()))
             if reply.HasField("failure"):
-                raise failure(reply)
+                raise error_of(reply.failure)
             return reply.transact.occupied
 
         return any(await fan_out(executor, table.id, ask))

@@ -12,9 +12,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from trizone.cluster.failures import failed_action
 from trizone.cluster.net.owner_stream import BatchedStream, OwnerStream
 from trizone.cluster.net.transport import Stream, Transport
-from trizone.cluster.requests.failures import failed
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, overloaded
@@ -163,7 +163,7 @@ class _OwnerTerm:
                 request, now + request.deadline_ms / 1000, partial(self._answer, stream, request.id, size)
             )
             if self._call_bytes > CALL_BYTES_MAX:
-                call.end(failed(overloaded(may_have_written=False)))
+                call.end(failed_action(overloaded(may_have_written=False)))
             elif request.journal in self.journals:
                 self._start(call)
             else:

@@ -14,6 +14,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import detached, without_journal
+from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Journal, Table
 from trizone.replication.messages import Entry
 from trizone.replicator.catalog import change_journal
@@ -116,7 +117,7 @@ class OwnedJournal:
         self.open: OpenJournal | None = None
         self._context, self._links = context, links
         self._calls: list[StrongCall] = []
-        self._error = ""
+        self._error, self._is_lost = "", False
         self._led_at = self._trimmed_at = context.clock.boottime()
         self._last_then = 0  # the end of the log at `_trimmed_at`
         self._changed = asyncio.Event()
@@ -135,7 +136,7 @@ class OwnedJournal:
     @property
     def refusal(self) -> str:
         """Why no call can succeed now."""
-        if self._error == LOST:
+        if self._is_lost:
             return LOST
         if self.journal.state == "FORCED":
             return DISSOLVED
@@ -178,6 +179,8 @@ class OwnedJournal:
         """For operators."""
         status = catalog_status(self.table, standby=False)
         status.trouble = self._error or self.refusal
+        if not self._error and (self.journal.state == "FORCED" or (self.open is not None and self.open.survivor)):
+            status.reason = Reason.DISSOLVED
         if (opened := self.open) is not None:
             core, log = opened.voter.core, opened.log
             status.leader, status.epoch = opened.voter.leader, core.epoch
@@ -194,7 +197,7 @@ class OwnedJournal:
                 try:
                     if self.journal.state == "FORCED":
                         await self._go_on_alone()
-                    elif self.journal.voters and self._error != LOST:
+                    elif self.journal.voters and not self._is_lost:
                         await self._serve()
                 except ApiError as error:
                     self._error = f"The journal's copy cannot be written: {error.message}"
@@ -209,7 +212,7 @@ class OwnedJournal:
         store = await JournalStore.claim(context, journal.id)
         if store is None or store.head.voter != journal.voters[journal.regions.index(context.settings.region)]:
             _log.error("table %s: %s", self.table.name, LOST)
-            self._error = LOST
+            self._error, self._is_lost = LOST, True
             return
         opened = self.open = OpenJournal(context, self.table, store, self._links)
         self._error = ""

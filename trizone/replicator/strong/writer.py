@@ -14,11 +14,17 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
+from trizone.cluster.failures import failed_action
 from trizone.cluster.requests.call import Call, StalePlanError
-from trizone.cluster.requests.failures import failed
 from trizone.cluster.requests.writes import operation_of
 from trizone.cluster.wire import regions_pb2, storage_pb2
-from trizone.dynamo.errors import MAY_REPEAT, OUTCOME_UNKNOWN, ApiError, replicated_write_conflict, unavailable
+from trizone.dynamo.errors import (
+    OUTCOME_UNKNOWN,
+    ApiError,
+    may_repeat,
+    replicated_write_conflict,
+    unavailable,
+)
 from trizone.dynamo.table import Table
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.log import JournalLog
@@ -62,7 +68,8 @@ class StrongCall:
 
     def give_up(self, why: str) -> None:
         """Answer with an error that SDKs retry."""
-        self.end(failed(unavailable(f"{why}; try again" + (f". {MAY_REPEAT}" if self.is_submitted else ""))))
+        cause = f"{why}; try again"
+        self.end(failed_action(may_repeat(cause) if self.is_submitted else unavailable(cause)))
 
 
 @dataclass(slots=True)
@@ -144,7 +151,7 @@ class JournalWriter:
                 self._finish(call, call.result)
             elif index in lost and call.passed_barrier:
                 self.conflicts += 1
-                self._finish(call, failed(replicated_write_conflict()))
+                self._finish(call, failed_action(replicated_write_conflict()))
             else:
                 call.passed_barrier = True
                 self._again(call)
@@ -214,7 +221,7 @@ class JournalWriter:
                 break
             call = self._ready.popleft()
             if call.answer is None or topology.table(table.id) is None:
-                self._finish(call, failed(unavailable("The table was deleted")))
+                self._finish(call, failed_action(unavailable("The table was deleted")))
             else:
                 groups.setdefault(topology.partition_for(table.id, call.key).id, []).append(call)
                 size += call.request.ByteSize()
@@ -281,4 +288,4 @@ def _unwritten(result: storage_pb2.Reply | ApiError) -> storage_pb2.ActionResult
     """The result of a write whose evaluation has failed."""
     if not isinstance(result, ApiError):
         return storage_pb2.ActionResult(failure=result.failure)
-    return failed(ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip()))
+    return failed_action(ApiError(result.type, result.message.removesuffix(OUTCOME_UNKNOWN).rstrip()))

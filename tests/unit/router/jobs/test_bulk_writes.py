@@ -9,9 +9,10 @@ from msgspec.structs import replace
 
 from tests.support.fakes.router_plans import INDEXED, PlanCatalog
 from tests.support.simulated.machine import SeededRandom
+from trizone.cluster.failures import failure_of
 from trizone.cluster.requests.call import StalePlanError
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import REPLY_TRIMMED, ApiError, internal, item_collection_too_large, transaction_conflict
+from trizone.dynamo.errors import ApiError, internal, item_collection_too_large, reply_trimmed, transaction_conflict
 from trizone.router.jobs.bulk_writes import put_of, write_all
 from trizone.router.jobs.run import JobContext
 
@@ -26,7 +27,7 @@ async def write(error=None, table=INDEXED, item=KEY):
     async def call_all(calls):
         reply = storage_pb2.Reply()
         if error and not sent:
-            reply.transact.results.add(failure=storage_pb2.Failure(type=error.type, message=error.message))
+            reply.transact.results.add(failure=failure_of(error))
         sent.extend(call.operation_id for call in calls)
         return [reply] * len(calls)
 
@@ -37,7 +38,7 @@ async def write(error=None, table=INDEXED, item=KEY):
 
 @pytest.mark.parametrize(
     ("error", "ids", "rejected"),
-    [(transaction_conflict(), 2, False), (internal(REPLY_TRIMMED), 1, False), (item_collection_too_large(), 1, True)],
+    [(transaction_conflict(), 2, False), (reply_trimmed(), 1, False), (item_collection_too_large(), 1, True)],
 )
 async def test_a_failure_is_retried_ignored_or_reported(error, ids, rejected):
     sent, types = await write(error)
