@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 import orjson
 from msgspec.structs import replace
 
-from trizone.dynamo.definition.members import index_of
+from trizone.dynamo.definition.members import attribute_definitions, index_of
 from trizone.dynamo.errors import resource_in_use
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.scaling import find_target
@@ -80,7 +80,7 @@ def create_request(name: str, wanted: Definition) -> dict[str, Any]:
     request = {
         "TableName": name,
         **{member: wanted[member] for member in same if member in wanted},
-        "AttributeDefinitions": _attributes(wanted),
+        "AttributeDefinitions": attribute_definitions(wanted["AttributeDefinitions"]),
         "LocalSecondaryIndexes": list(wanted.get("LocalSecondaryIndexes", {}).values()),
         INDEXES: [_new_index(each) for each in wanted.get(INDEXES, {}).values()],
         VECTORS: list(wanted.get(VECTORS, {}).values()),
@@ -97,10 +97,6 @@ def _owner(definition: Definition, index: str) -> dict[str, Any]:
         return definition
     found: dict[str, Any] = definition.get(INDEXES, {}).get(index) or definition.get(VECTORS, {}).get(index, {})
     return found
-
-
-def _attributes(wanted: Definition) -> list[dict[str, str]]:
-    return [{"AttributeName": name, "AttributeType": kind} for name, kind in wanted["AttributeDefinitions"].items()]
 
 
 def _new_index(index: dict[str, Any]) -> dict[str, Any]:
@@ -180,7 +176,11 @@ def new_indexes(state: TableState) -> Requests:
                 continue
             if name not in existing:
                 updates = {member: [{"Create": _new_index(index)}]}
-                yield state.request("UpdateTable", AttributeDefinitions=_attributes(state.wanted), **updates)
+                yield state.request(
+                    "UpdateTable",
+                    AttributeDefinitions=attribute_definitions(state.wanted["AttributeDefinitions"]),
+                    **updates,
+                )
             elif _layout(existing[name]) != _layout(index_of(index)):
                 raise PropertyError(INDEX_IS_FIXED[kind], kind)
 

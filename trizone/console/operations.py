@@ -12,11 +12,12 @@ import orjson
 from trizone.client.router_client import RouterClient
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import Fault
-from trizone.console.model.actions import Action, ApiAction, CommandAction, Json, TableDefinition
+from trizone.console.model.actions import Action, ApiAction, CommandAction, Json
 from trizone.console.model.item_actions import scan_keys
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
 from trizone.console.transfers import run_command
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.local.terminal import counted
 
 BATCH_ITEMS: Final = 25
@@ -87,7 +88,7 @@ class _SameTableClient(RouterClient):
 class TableEmptying:
     """Deletes every item that a scan finds. Unlike a new table, this keeps the stream, history and replicas."""
 
-    def __init__(self, session: ConsoleSession, table: TableDefinition, table_id: str) -> None:
+    def __init__(self, session: ConsoleSession, table: TableSpec, table_id: str) -> None:
         self.deleted = 0
         self._client = _SameTableClient(session, table.name, table_id)
         self._table = table

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from trizone.client.cluster_client import ClusterClient
@@ -14,12 +14,13 @@ from trizone.client.replicators import links_through
 from trizone.client.router_client import UNSIGNED, RouterClient
 from trizone.client.target import Endpoint
 from trizone.cluster.monitoring import hot_keys, request_feed
-from trizone.console.model.actions import ApiAction, ClientOptions, Json, TableDefinition
-from trizone.console.model.table_view import TableDetails, create_request, with_regions
+from trizone.console.model.actions import ApiAction, ClientOptions, Json
+from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.monitor import ClusterMonitor
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import ClientError, CommandError
-from trizone.loading.schema import schema_of
+from trizone.router.shapes.model import shapes
 
 CREDENTIAL_VARIABLES: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _REFUSALS: Final = (*UNSIGNED, "IncompleteSignatureException", "ExpiredTokenException")
@@ -73,12 +74,11 @@ class ConsoleSession:
         tags = self._optional("ListTagsOfResource", ResourceArn=described["TableArn"])
         backups = self._optional("DescribeContinuousBackups", TableName=name).get("ContinuousBackupsDescription", {})
         recovery = backups.get("PointInTimeRecoveryDescription", {})
-        schema = schema_of({"Table": copy.deepcopy(described)} | ttl | tags)
-        request = create_request(schema.request)
-        if described.get("DeletionProtectionEnabled"):
-            request["DeletionProtectionEnabled"] = True
-        recovers = recovery.get("PointInTimeRecoveryStatus") == "ENABLED"
-        definition = with_regions(TableDefinition(request, schema.ttl_attribute, recovers), described)
+        definition = replace(
+            with_regions(TableSpec.from_json(described | ttl | tags, shapes()["CreateTable"].validate), described),
+            deletion_protection=described.get("DeletionProtectionEnabled", False),
+            recovery=recovery.get("PointInTimeRecoveryStatus") == "ENABLED",
+        )
         return TableDetails(definition, described, ttl, recovery, self._journal(name) if definition.is_strong else "")
 
     def hot_keys(self, name: str) -> list[hot_keys.HotKeys]:

@@ -1,5 +1,6 @@
 """Stacks create, change and delete resources, and roll back."""
 
+import dataclasses
 import json
 
 import pytest
@@ -17,8 +18,8 @@ from tests.support.samples.stacks import (
     target,
     units,
 )
-from trizone.console.model.actions import TableDefinition
 from trizone.console.model.templates import cloudformation
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.router.stacks.calls import StackCalls
 
 POLICY = {"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "dynamodb:*", "Resource": "*"}]}
@@ -284,6 +285,7 @@ def test_the_consoles_template_gives_an_equal_table(stack):
     stack.dynamodb.create_table(**request)
     original = describe()
     stack.dynamodb.delete_table(TableName=stack.name)
-    stack.api.create_stack(StackName=stack.name, TemplateBody=cloudformation(TableDefinition(request, "expires", True)))
+    spec = dataclasses.replace(TableSpec.from_request(request), ttl_attribute="expires", recovery=True)
+    stack.api.create_stack(StackName=stack.name, TemplateBody=cloudformation(spec))
     assert (stack.status(), describe()) == ("CREATE_COMPLETE", original)
     assert [settings(stack, "Table")[name] for name in ("ttl", "days", "tags")] == ["expires", 35, {"team": "shop"}]

@@ -1,5 +1,6 @@
 """Plans follow AWS's rules of updates."""
 
+import dataclasses
 import json
 from functools import partial
 from types import SimpleNamespace
@@ -27,9 +28,9 @@ from tests.support.samples.stacks import (
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from trizone.console.model.actions import TableDefinition
 from trizone.console.model.table_view import TableDetails, with_regions
 from trizone.console.model.templates import cloudformation
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.router.apis.cloudformation.rehearsal import rehearse
 from trizone.router.context import RequestContext
 from trizone.router.stacks import planning
@@ -259,7 +260,7 @@ def test_the_consoles_template_of_a_strong_table_can_be_deployed(plan, capacity)
         "Replicas": [{"RegionName": REGIONS[1], "ReplicaStatus": "ACTIVE"}],
         "GlobalTableWitnesses": [{"RegionName": REGIONS[2], "WitnessStatus": "ACTIVE"}],
     }
-    definition = with_regions(TableDefinition(request, recovery=True), described)
+    definition = with_regions(dataclasses.replace(TableSpec.from_request(request), recovery=True), described)
     facts = TableDetails(definition, described | {"CreationDateTime": 0}, {}, {}).facts()
     assert (facts["Consistency across regions"], facts["Witness"]) == ("Strong", REGIONS[2])
     resources = json.loads(cloudformation(definition))["Resources"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from trizone.console.model.actions import ApiAction, Json, TableDefinition
+from trizone.console.model.actions import ApiAction, Json
 from trizone.design.file.reading import design_of
 from trizone.design.findings import hot_partition
 from trizone.design.prediction import Prediction
@@ -12,6 +12,7 @@ from trizone.design.report import DesignReport, report_of
 from trizone.design.sample import Sample
 from trizone.design.table_request import table_request
 from trizone.design.usage import PartitionLoad, figure
+from trizone.dynamo.definition.spec import TableSpec
 
 CACHED: Final = 128
 """Outcomes of each kind. They hold no sample, so each has a few kilobytes."""
@@ -56,4 +57,4 @@ def create_action(document: Json) -> ApiAction:
     """For a document with one table. Raises DesignError."""
     (table,) = design_of(document).tables.values()
     request = table_request(table)
-    return ApiAction("CreateTable", request, TableDefinition(request))
+    return ApiAction("CreateTable", request, TableSpec.from_request(request))

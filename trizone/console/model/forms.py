@@ -8,8 +8,11 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from trizone.console.model.actions import Action, ApiAction, Json, TableDefinition
+from trizone.console.model.actions import Action, ApiAction, Json
 from trizone.console.model.values import TYPES
+from trizone.dynamo.definition.members import attribute_definitions, index_request
+from trizone.dynamo.definition.spec import TableSpec
+from trizone.dynamo.table import Index, KeySchema, ScalarType, StreamView, Throughput, VectorSpace
 from trizone.router.tables.vector_checks import DIMENSIONS_MAX, SCHEMA_ELEMENTS_MAX
 
 VIEWS: Final = {
@@ -79,26 +82,23 @@ _INCLUDED: Final = FormField("Other attributes (a, b)", required=True, when=("Pr
 _NEW_NAME: Final = FormField("Name of the new table", required=True)
 
 
-def capacity_fields(owner: Json) -> tuple[FormField, ...]:
-    """The mode, and the read and write units, filled in from a table's or an index's request."""
-    units, modes = owner.get("ProvisionedThroughput", {}), {ON_DEMAND: "On demand", PROVISIONED: "Provisioned"}
-    figures = {f"{way} units": str(units.get(f"{way}CapacityUnits", 5)) for way in ("Read", "Write")}
+def capacity_fields(units: Throughput) -> tuple[FormField, ...]:
+    """Return the fields for the mode and the read and write units, filled in with a table's or an index's units."""
+    modes = {ON_DEMAND: "On demand", PROVISIONED: "Provisioned"}
     return (
-        FormField("Capacity", PROVISIONED if units else ON_DEMAND, modes, is_wide=True),
-        *(FormField(label, each, required=True, when=("Capacity", PROVISIONED)) for label, each in figures.items()),
+        FormField("Capacity", PROVISIONED if units.read else ON_DEMAND, modes, is_wide=True),
+        FormField("Read units", str(units.read or 5), required=True, when=("Capacity", PROVISIONED)),
+        FormField("Write units", str(units.write or 5), required=True, when=("Capacity", PROVISIONED)),
     )
 
 
-def provisioned_units(read: str, write: str) -> Json:
-    """Raises ValueError."""
-    return {
-        "ReadCapacityUnits": whole_number("Read units", read),
-        "WriteCapacityUnits": whole_number("Write units", write),
-    }
+def provisioned_units(read: str, write: str) -> Throughput:
+    """Parse the fields for read and write units. Raises ValueError."""
+    return Throughput(whole_number("Read units", read), whole_number("Write units", write))
 
 
 def whole_number(label: str, text: str, most: int = 10**18) -> int:
-    """Raises ValueError."""
+    """Parse the field `label` as a number from 1 to `most`. Raises ValueError."""
     if not (found := re.fullmatch(r"0*([1-9][0-9]*)", text.strip())):
         raise ValueError(f"{label} must be a whole number above 0, without separators")
     if len(found[1]) > len(str(most)) or int(found[1]) > most:
@@ -107,87 +107,80 @@ def whole_number(label: str, text: str, most: int = 10**18) -> int:
 
 
 def create_table() -> ActionForm:
-    """A table with its indexes."""
+    """Return the form that creates a table with its indexes."""
     local = (*_INDEX_FIELDS, FormField("Sort key", required=True), _KEY_FIELDS[3], _INCLUDED)
-    global_ = (*_INDEX_FIELDS, *_KEY_FIELDS, *capacity_fields({})[1:], _INCLUDED)
+    global_ = (*_INDEX_FIELDS, *_KEY_FIELDS, *capacity_fields(Throughput())[1:], _INCLUDED)
     groups = (
         FieldGroup("local index", local, LOCAL_INDEXES_MAX),
         FieldGroup("global index", global_, GLOBAL_INDEXES_MAX),
     )
     named = FormField("Table name", required=True), FormField("Stream", "", {"": "Off"} | VIEWS)
-    return ActionForm("Create table", new_table, (*named, *_KEY_FIELDS, *capacity_fields({})), groups=groups)
+    return ActionForm("Create table", new_table, (*named, *_KEY_FIELDS, *capacity_fields(Throughput())), groups=groups)
 
 
-def new_table(name: str, view: str, *values: Any) -> ApiAction:
-    """The request of `create_table`. The values after the keys may be left out."""
+def new_table(name: str, view: Any, *values: Any) -> ApiAction:
+    """Build the request of the `create_table` form. The values after the keys may be left out."""
     key, (mode, read, write, local, global_) = values[:4], values[4:] or (ON_DEMAND, "", "", (), ())
-    types: dict[str, str] = {}
-    request: Json = {"TableName": name.strip(), "BillingMode": mode, "KeySchema": _key(types, *key)}
-    indexes = {
-        "LocalSecondaryIndexes": [_index(types, *each[:2], *key[:2], *each[2:4], "", "", each[4]) for each in local],
-        "GlobalSecondaryIndexes": [_index(types, *each) for each in global_],
-    }
-    request |= {"AttributeDefinitions": _definitions(types)} | (stream_on(view) if view else {})
-    request |= {"ProvisionedThroughput": provisioned_units(read, write)} if mode == PROVISIONED else {}
-    request |= {member: each for member, each in indexes.items() if each}
-    return ApiAction("CreateTable", request, TableDefinition(request))
+    types: dict[str, ScalarType] = {}
+    table = TableSpec(
+        keys=_key(types, *key),
+        local_indexes=tuple(_index(types, *each[:2], *key[:2], *each[2:4], "", "", each[4]) for each in local),
+        global_indexes=tuple(_index(types, *each) for each in global_),
+        attribute_types=types,
+        name=name.strip(),
+        billing=mode,
+        throughput=provisioned_units(read, write) if mode == PROVISIONED else Throughput(),
+        stream_view=view or None,
+    )
+    return ApiAction("CreateTable", table.request, table)
 
 
-def _index(types: dict[str, str], name: str, projection: str, *values: str) -> Json:
-    """`values` are the four of the key, the read and write units, and the included attributes."""
+def _index(types: dict[str, ScalarType], name: str, projection: Any, *values: Any) -> Index:
+    """Build an index from the four values of its key, its read and write units, and its included attributes."""
     *key, read, write, included = values
-    index: Json = {"IndexName": name.strip(), "KeySchema": _key(types, *key)}
-    index["Projection"] = _projection(projection, included)
-    return index | ({"ProvisionedThroughput": provisioned_units(read, write)} if read or write else {})
+    keys = _key(types, *key)
+    units = provisioned_units(read, write) if read or write else Throughput()
+    return Index(name.strip(), keys, projection, _included(projection, included), units)
 
 
-def _projection(kind: str, included: str) -> Json:
-    names = [each.strip() for each in included.split(",") if each.strip()]
-    return {"ProjectionType": kind} | ({"NonKeyAttributes": names} if kind == "INCLUDE" else {})
+def _included(projection: str, names: str) -> tuple[str, ...]:
+    return tuple(each.strip() for each in names.split(",") if each.strip()) if projection == "INCLUDE" else ()
 
 
-def delete_table(table: TableDefinition) -> ActionForm:
-    """Asks for the table's name."""
+def delete_table(table: TableSpec) -> ActionForm:
+    """Return the form that deletes a table once the user has typed its name."""
     action = ApiAction("DeleteTable", {"TableName": table.name})
     return ActionForm("Delete table", lambda: action, (), f"This deletes {table.name} and all its items.", table.name)
 
 
-def create_index(table: TableDefinition) -> ActionForm:
-    """A global index. It has units if the table has."""
-    mode, *units = capacity_fields(table.request)
+def create_index(table: TableSpec) -> ActionForm:
+    """Return the form that adds a global index. It asks for units if the table has some."""
+    mode, *units = capacity_fields(table.throughput)
     units = [replace(each, when=None) for each in units] if mode.default == PROVISIONED else []
 
     def build(*values: str) -> ApiAction:
-        types = table.types
+        types = dict(table.attribute_types)
         index = _index(types, *values[:-1], *(() if units else ("", "")), values[-1])
-        defined: Json = {"AttributeDefinitions": _definitions(types)}
-        after = defined | {"GlobalSecondaryIndexes": [*table.global_indexes, index]}
-        return update_table(table, defined | {"GlobalSecondaryIndexUpdates": [{"Create": index}]}, after)
+        after = replace(table, attribute_types=types, global_indexes=(*table.global_indexes, index))
+        return _add_index(after, "GlobalSecondaryIndexUpdates", index)
 
     note = "This is a global index. A local one can only be created with its table."
     return ActionForm("Create index", build, (*_INDEX_FIELDS, *_KEY_FIELDS, *units, _INCLUDED), note=note)
 
 
-def create_vector_index(table: TableDefinition) -> ActionForm:
-    """With its search schema."""
+def create_vector_index(table: TableSpec) -> ActionForm:
+    """Return the form that adds a vector index with its search schema."""
 
-    def build(name: str, projection: str, attribute: str, dimensions: str, *values: Any) -> ApiAction:
+    def build(name: str, projection: Any, attribute: str, dimensions: str, *values: Any) -> ApiAction:
         distance, partition, partition_type, included, filters = values
-        if table.request["BillingMode"] != ON_DEMAND:
+        if table.billing != ON_DEMAND:
             raise ValueError("A vector index needs on-demand capacity, so change the table's capacity first")
-        index: Json = {
-            "IndexName": name.strip(),
-            "VectorAttribute": {"AttributeName": attribute},
-            "Dimensions": whole_number("Dimensions", dimensions, DIMENSIONS_MAX),
-            "DistanceFunction": distance,
-            "Projection": _projection(projection, included),
-        }
-        types, parts = table.types, [(partition, "HASH", partition_type)] if partition else []
-        parts += [(each, "INLINE_FILTER", kind) for each, kind in filters]
-        index |= {"SearchSchema": _schema(types, parts, "SearchSchemaElementType")} if parts else {}
-        defined: Json = {"AttributeDefinitions": _definitions(types)}
-        after = defined | {"VectorIndexes": [*table.vector_indexes.values(), index]}
-        return update_table(table, defined | {"VectorIndexUpdates": [{"Create": index}]}, after)
+        size, types = whole_number("Dimensions", dimensions, DIMENSIONS_MAX), dict(table.attribute_types)
+        hashed = _define(types, [(partition, partition_type)] if partition else [])
+        space = VectorSpace(attribute, size, distance, hashed + _define(types, filters))
+        index = Index(name.strip(), KeySchema(hashed), projection, _included(projection, included), vector=space)
+        after = replace(table, attribute_types=types, vector_indexes=(*table.vector_indexes, index))
+        return _add_index(after, "VectorIndexUpdates", index)
 
     fields = (
         *_INDEX_FIELDS,
@@ -204,33 +197,38 @@ def create_vector_index(table: TableDefinition) -> ActionForm:
     return ActionForm("Create vector index", build, fields, groups=[filters], note=note)
 
 
-def delete_index(table: TableDefinition, name: str) -> ActionForm:
-    """A global or vector index."""
-    is_vector = name in table.vector_indexes
-    member, updates, reads = (
-        ("VectorIndexes", "VectorIndexUpdates", "Searches")
-        if is_vector
-        else ("GlobalSecondaryIndexes", "GlobalSecondaryIndexUpdates", "Queries")
+def _add_index(after: TableSpec, updates: str, index: Index) -> ApiAction:
+    definitions = attribute_definitions(after.attribute_types)
+    return update_table(after, {"AttributeDefinitions": definitions, updates: [{"Create": index_request(index)}]})
+
+
+def delete_index(table: TableSpec, name: str) -> ActionForm:
+    """Return the form that deletes a global or vector index."""
+    is_vector = name in table.vector_spaces
+    updates, reads = ("VectorIndexUpdates", "Searches") if is_vector else ("GlobalSecondaryIndexUpdates", "Queries")
+    after = replace(
+        table,
+        global_indexes=tuple(each for each in table.global_indexes if each.name != name),
+        vector_indexes=tuple(each for each in table.vector_indexes if each.name != name),
     )
-    after = {member: [each for each in table.request.get(member, ()) if each["IndexName"] != name]}
-    rest = replace(table, request=table.request | after)
-    searched = {key: kind for index in rest.vector_indexes for key, kind in rest.search_schema(index).items()}
-    after["AttributeDefinitions"] = _definitions(rest.key_types | searched)
-    action = update_table(table, {updates: [{"Delete": {"IndexName": name}}]}, after)
+    action = update_table(after.without_unused_types(), {updates: [{"Delete": {"IndexName": name}}]})
     return ActionForm("Delete index", lambda: action, warning=f"{reads} of {name} will fail.")
 
 
-def switch_stream(table: TableDefinition) -> ActionForm:
-    """Turns the stream on if it is off, and off if it is on."""
-    if "StreamSpecification" in table.request:
-        action = update_table(table, {"StreamSpecification": {"StreamEnabled": False}}, {"StreamSpecification": None})
-        return ActionForm("Turn off stream", lambda: action, warning="Its consumers get no further records.")
-    fields = [FormField("Records hold", "NEW_AND_OLD_IMAGES", VIEWS)]
-    return ActionForm("Turn on stream", lambda view: update_table(table, stream_on(view), stream_on(view)), fields)
+def switch_stream(table: TableSpec) -> ActionForm:
+    """Return the form that turns the stream on if it is off, and off if it is on."""
+
+    def build(view: StreamView | None = None) -> ApiAction:
+        wanted = {"StreamEnabled": True, "StreamViewType": view} if view else {"StreamEnabled": False}
+        return update_table(replace(table, stream_view=view), {"StreamSpecification": wanted})
+
+    if table.stream_view:
+        return ActionForm("Turn off stream", build, warning="Its consumers get no further records.")
+    return ActionForm("Turn on stream", build, [FormField("Records hold", "NEW_AND_OLD_IMAGES", VIEWS)])
 
 
-def switch_ttl(table: TableDefinition) -> ActionForm:
-    """The same for time to live."""
+def switch_ttl(table: TableSpec) -> ActionForm:
+    """Return the form that turns the time to live on or off."""
 
     def build(attribute: str = "") -> ApiAction:
         wanted = {"Enabled": not table.ttl_attribute, "AttributeName": table.ttl_attribute or attribute}
@@ -243,8 +241,8 @@ def switch_ttl(table: TableDefinition) -> ActionForm:
     return ActionForm("Turn on TTL", build, [FormField("Attribute", required=True)], warning)
 
 
-def switch_recovery(table: TableDefinition) -> ActionForm:
-    """The same for point-in-time recovery."""
+def switch_recovery(table: TableSpec) -> ActionForm:
+    """Return the form that turns point-in-time recovery on or off."""
     wanted = {"PointInTimeRecoveryEnabled": not table.recovery}
     request = {"TableName": table.name, "PointInTimeRecoverySpecification": wanted}
     action = ApiAction("UpdateContinuousBackups", request, replace(table, recovery=not table.recovery))
@@ -253,7 +251,7 @@ def switch_recovery(table: TableDefinition) -> ActionForm:
     return ActionForm("Turn on recovery", lambda: action)
 
 
-def create_backup(table: TableDefinition) -> ActionForm:
+def create_backup(table: TableSpec) -> ActionForm:
     """An on-demand backup."""
     return ActionForm(
         "Create backup",
@@ -277,7 +275,7 @@ def restore_backup(arn: str) -> ActionForm:
     )
 
 
-def restore_to_time(table: TableDefinition) -> ActionForm:
+def restore_to_time(table: TableSpec) -> ActionForm:
     """Restores into a new table."""
 
     def build(name: str, time: str) -> ApiAction:
@@ -296,30 +294,21 @@ def _unix_time(text: str) -> float:
     return time.replace(tzinfo=time.tzinfo or UTC).timestamp()
 
 
-def update_table(table: TableDefinition, members: Json, after: Json) -> ApiAction:
-    """An UpdateTable with these members. `after` has the changes of the definition, where empty values remove."""
-    request = {name: value for name, value in (table.request | after).items() if value}
-    return ApiAction("UpdateTable", {"TableName": table.name} | members, replace(table, request=request))
+def update_table(after: TableSpec, members: Json) -> ApiAction:
+    """Return the UpdateTable request with these members, which leaves the table as `after`."""
+    return ApiAction("UpdateTable", {"TableName": after.name} | members, after)
 
 
-def _key(types: dict[str, str], partition: str, partition_type: str, sort: str, sort_type: str) -> list[Json]:
-    """A key schema. It adds its attributes to `types`."""
-    parts = [(partition, "HASH", partition_type), (sort, "RANGE", sort_type)][: 2 if sort else 1]
-    return _schema(types, parts, "KeyType")
+def _key(
+    types: dict[str, ScalarType], partition: str, partition_type: ScalarType, sort: str, sort_type: ScalarType
+) -> KeySchema:
+    """Build a key from its four fields, and add its attributes to `types`."""
+    return KeySchema(_define(types, [(partition, partition_type)]), _define(types, [(sort, sort_type)] if sort else []))
 
 
-def _schema(types: dict[str, str], parts: Sequence[tuple[str, str, str]], role_member: str) -> list[Json]:
-    """Each part has an attribute's name, role and type."""
-    for name, _, kind in parts:
+def _define(types: dict[str, ScalarType], attributes: Sequence[tuple[str, ScalarType]]) -> tuple[str, ...]:
+    """Add these names and types to `types`, and return the names. Raises ValueError for a second type."""
+    for name, kind in attributes:
         if types.setdefault(name, kind) != kind:
             raise ValueError(f"The attribute {name} has the type {TYPES[types[name]]} in another key")
-    return [{"AttributeName": name, role_member: role} for name, role, _ in parts]
-
-
-def _definitions(types: Mapping[str, str]) -> list[Json]:
-    return [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
-
-
-def stream_on(view: str) -> Json:
-    """The member that turns a stream on."""
-    return {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": view}}
+    return tuple(name for name, _ in attributes)

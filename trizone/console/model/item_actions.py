@@ -7,9 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from trizone.console.model.actions import ApiAction, Json, TableDefinition
+from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.forms import whole_number
 from trizone.console.model.values import parse_value, parse_vector
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.local.terminal import counted
 
@@ -76,7 +77,7 @@ class _Aliases:
 
 
 def search(
-    table: TableDefinition, index: str, keys: Sequence[Criterion], filters: Sequence[Criterion], *, descending: bool
+    table: TableSpec, index: str, keys: Sequence[Criterion], filters: Sequence[Criterion], *, descending: bool
 ) -> ApiAction:
     """A Query if the partition key has a value, otherwise a Scan. Raises ValueError and ApiError."""
     if any(each.value and not each.name for each in filters):
@@ -96,9 +97,9 @@ def search(
     return ApiAction("Query" if keys else "Scan", request | ({"ScanIndexForward": False} if descending else {}))
 
 
-def search_vectors(table: TableDefinition, index: str, vector: str, top: str, values: Mapping[str, str]) -> ApiAction:
+def search_vectors(table: TableSpec, index: str, vector: str, top: str, values: Mapping[str, str]) -> ApiAction:
     """`values` are by attribute of the search schema, and empty ones do not filter. Raises ValueError and ApiError."""
-    numbers, dimensions = parse_vector(vector), table.vector_indexes[index]["Dimensions"]
+    numbers, dimensions = parse_vector(vector), table.vector_spaces[index].dimensions
     if not numbers:
         raise ValueError(f"Enter a vector of {counted(dimensions, 'number')}, or take that of an item")
     if len(numbers) != dimensions:
@@ -112,17 +113,17 @@ def search_vectors(table: TableDefinition, index: str, vector: str, top: str, va
     return ApiAction("SearchVectors", request | condition | {"SearchVector": numbers})
 
 
-def vector_text(table: TableDefinition, index: str, item: Item | None) -> str:
+def vector_text(table: TableSpec, index: str, item: Item | None) -> str:
     """The item's vector, as `search_vectors` takes it. Raises ValueError."""
     if item is None:
         raise ValueError("There is no item with this key")
-    name = table.vector_indexes[index]["VectorAttribute"]["AttributeName"]
+    name = table.vector_spaces[index].attribute
     if not (elements := item.get(name, {}).get("L")) or any("N" not in each for each in elements):
         raise ValueError(f"The item has no list of numbers in {name}")
     return f"[{', '.join(each['N'] for each in elements)}]"
 
 
-def scan_keys(table: TableDefinition) -> ApiAction:
+def scan_keys(table: TableSpec) -> ApiAction:
     """Reads the keys of all items."""
     aliases = _Aliases()
     members = aliases.members(ProjectionExpression=", ".join(aliases.fill("{}", name) for name in table.key()))
@@ -143,19 +144,19 @@ def reads_table(action: ApiAction, name: str) -> bool:
     return found is not None and found[1] in (name, f'"{name}"')
 
 
-def key_of(table: TableDefinition, item: Item) -> Item:
+def key_of(table: TableSpec, item: Item) -> Item:
     """Raises ValueError."""
     if missing := table.key().keys() - item.keys():
         raise ValueError(f"The item needs the key attribute {min(missing)!r}")
     return {name: item[name] for name in table.key()}
 
 
-def get_item(table: TableDefinition, item: Item) -> ApiAction:
+def get_item(table: TableSpec, item: Item) -> ApiAction:
     """Reads the current version of an item."""
     return ApiAction("GetItem", {"TableName": table.name, "Key": key_of(table, item), "ConsistentRead": True})
 
 
-def create_item(table: TableDefinition, item: Item) -> ApiAction:
+def create_item(table: TableSpec, item: Item) -> ApiAction:
     """Fails if the key exists."""
     aliases = _Aliases()
     condition = aliases.unchanged({}, list(key_of(table, item))[:1])
@@ -164,7 +165,7 @@ def create_item(table: TableDefinition, item: Item) -> ApiAction:
     )
 
 
-def update_item(table: TableDefinition, old: Item, new: Item) -> ApiAction:
+def update_item(table: TableSpec, old: Item, new: Item) -> ApiAction:
     """Fails if an attribute of either version has changed. No condition sees other new attributes, so it keeps them."""
     request: Json = {"TableName": table.name, "Key": key_of(table, new)}
     if request["Key"] != key_of(table, old):
@@ -185,7 +186,7 @@ def update_item(table: TableDefinition, old: Item, new: Item) -> ApiAction:
     return ApiAction("UpdateItem", request | members)
 
 
-def delete_item(table: TableDefinition, old: Item) -> ApiAction:
+def delete_item(table: TableSpec, old: Item) -> ApiAction:
     """Fails if one of the item's attributes has changed."""
     aliases, wide = _Aliases(), len(old) > EXPRESSION_ATTRIBUTES_MAX
     condition = _expected(old, ()) if wide else aliases.members(ConditionExpression=aliases.unchanged(old))

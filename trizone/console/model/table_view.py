@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from trizone.console.model.actions import Json, TableDefinition
+from trizone.console.model.actions import Json
 from trizone.console.model.cells import (
     UNKNOWN,
     Cells,
@@ -18,27 +18,15 @@ from trizone.console.model.cells import (
 )
 from trizone.console.model.forms import DISTANCES, VIEWS
 from trizone.console.model.values import TYPES
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.local.terminal import counted
 
-_CREATE_MEMBERS: Final = (
-    *("TableName", "BillingMode", "KeySchema", "AttributeDefinitions", "IndexName", "Projection"),
-    *("OnDemandThroughput", "StreamSpecification", "TableClass", "Tags"),
-    *("VectorAttribute", "Dimensions", "DistanceFunction", "SearchSchema"),
-)
 _INDEXES: Final = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
 _LEAVING: Final = ("DELETING", "CREATION_FAILED")
 
 
-def create_request(described: Json) -> Json:
-    """A table's or an index's schema without the members that only descriptions have. SDKs reject those."""
-    request: Json = {name: described[name] for name in _CREATE_MEMBERS if name in described}
-    if units := described.get("ProvisionedThroughput"):
-        request["ProvisionedThroughput"] = {name: units[name] for name in ("ReadCapacityUnits", "WriteCapacityUnits")}
-    return request | {name: list(map(create_request, described[name])) for name in _INDEXES if name in described}
-
-
-def with_regions(table: TableDefinition, described: Json) -> TableDefinition:
-    """The definition with the replicas and witnesses that the description shows, except those that go or failed."""
+def with_regions(table: TableSpec, described: Json) -> TableSpec:
+    """Return the table with the description's replicas and witnesses, except those that are leaving or failed."""
     others, witnesses = (
         tuple(each["RegionName"] for each in described.get(member, ()) if each[status] not in _LEAVING)
         for member, status in (("Replicas", "ReplicaStatus"), ("GlobalTableWitnesses", "WitnessStatus"))
@@ -53,24 +41,24 @@ def with_regions(table: TableDefinition, described: Json) -> TableDefinition:
 
 
 def key_label(types: Mapping[str, str]) -> str:
-    """Such as "PK (String), SK (Number)"."""
+    """Return a label such as "PK (String), SK (Number)"."""
     return ", ".join(f"{name} ({TYPES[kind]})" for name, kind in types.items()) or UNKNOWN
 
 
-def vector_label(table: TableDefinition, name: str) -> str:
-    """Such as "embedding (768 dimensions, cosine); by shop (String); filters: year (Number)"."""
-    index = table.vector_indexes[name]
-    space = f"{counted(index['Dimensions'], 'dimension')}, {DISTANCES[index['DistanceFunction']].lower()}"
+def vector_label(table: TableSpec, name: str) -> str:
+    """Return a label such as "embedding (768 dimensions, cosine); by shop (String); filters: year (Number)"."""
+    space = table.vector_spaces[name]
+    measure = f"{counted(space.dimensions, 'dimension')}, {DISTANCES[space.distance].lower()}"
     roles = {"by": table.search_schema(name, "HASH"), "filters:": table.search_schema(name, "INLINE_FILTER")}
     parts = (f"{word} {key_label(types)}" for word, types in roles.items() if types)
-    return "; ".join((f"{index['VectorAttribute']['AttributeName']} ({space})", *parts))
+    return "; ".join((f"{space.attribute} ({measure})", *parts))
 
 
 @dataclass(frozen=True)
 class TableDetails:
     """`described` is the TableDescription. `ttl`, `recovery` and `journal` are empty if they cannot be read."""
 
-    definition: TableDefinition
+    definition: TableSpec
     described: Json
     ttl: Json
     recovery: Json
@@ -85,7 +73,7 @@ class TableDetails:
     @property
     def stream_arn(self) -> str:
         """Empty while the stream is off."""
-        return self.described.get("LatestStreamArn", "") if "StreamSpecification" in self.definition.request else ""
+        return self.described.get("LatestStreamArn", "") if self.definition.stream_view else ""
 
     @property
     def region(self) -> str:
@@ -94,14 +82,14 @@ class TableDetails:
 
     def facts(self) -> dict[str, str]:
         """The schema and the settings."""
-        table, request = self.definition, self.definition.request
+        table, units = self.definition, self.definition.throughput
         return {
             "Partition key": key_label(table.key(role="HASH")),
             "Sort key": key_label(table.key(role="RANGE")),
-            "Capacity": _capacity_label(request),
+            "Capacity": f"{units.read:,} read, {units.write:,} write units" if units.read else "On demand",
             "Time to live": table.ttl_attribute or ("Off" if self.ttl else UNKNOWN),
-            "Stream": VIEWS.get(request.get("StreamSpecification", {}).get("StreamViewType"), "Off"),
-            "Deletion protection": "On" if request.get("DeletionProtectionEnabled") else "Off",
+            "Stream": VIEWS[table.stream_view] if table.stream_view else "Off",
+            "Deletion protection": "On" if table.deletion_protection else "Off",
             "Recovery": self.recovery_facts()["Recovery"],
             **self._consistency_facts(),
             "Created": time_text(self.described["CreationDateTime"]),
@@ -138,9 +126,8 @@ class TableDetails:
 
     def tag_rows(self) -> Iterator[Cells]:
         """Key, value, and a button whose action is the key."""
-        for tag in self.definition.request.get("Tags", ()):
-            key, value = (GridCell(tag[each], "wrapped short") for each in ("Key", "Value"))
-            yield [key, value, GridCell("Remove", action=tag["Key"])]
+        for key, value in self.definition.tags.items():
+            yield [GridCell(key, "wrapped short"), GridCell(value, "wrapped short"), GridCell("Remove", action=key)]
 
     def index_rows(self) -> Iterator[Cells]:
         """Name, kind, state, key, projection, items, size, and a button whose action is the name."""
@@ -148,22 +135,14 @@ class TableDetails:
             for index in self.described.get(member, ()):
                 name, projection = index["IndexName"], index["Projection"]
                 key = vector_label(self.definition, name) if kind == "vector" else key_label(self.definition.key(name))
+                projected = ", ".join(projection.get("NonKeyAttributes", ())) or projection["ProjectionType"]
                 yield [
-                    *(
-                        name,
-                        kind,
-                        badge(index.get("IndexStatus", "active")),
-                        GridCell(key, "wrapped short"),
-                    ),
-                    GridCell(
-                        ", ".join(projection.get("NonKeyAttributes", ())) or projection["ProjectionType"],
-                        "wrapped short",
-                    ),
-                    *(count_text(index.get("ItemCount")), size_text(index.get("IndexSizeBytes"))),
+                    name,
+                    kind,
+                    badge(index.get("IndexStatus", "active")),
+                    GridCell(key, "wrapped short"),
+                    GridCell(projected, "wrapped short"),
+                    count_text(index.get("ItemCount")),
+                    size_text(index.get("IndexSizeBytes")),
                     GridCell("Delete", action=name) if kind != "local" else "",
                 ]
-
-
-def _capacity_label(request: Json) -> str:
-    units = request.get("ProvisionedThroughput")
-    return f"{units['ReadCapacityUnits']:,} read, {units['WriteCapacityUnits']:,} write units" if units else "On demand"

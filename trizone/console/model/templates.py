@@ -5,17 +5,20 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
-from trizone.console.model.actions import ClientOptions, Json, TableDefinition
+from trizone.console.model.actions import ClientOptions, Json
+from trizone.dynamo.definition.spec import TableSpec
+from trizone.dynamo.table import Index, KeySchema
 
 _PER_REPLICA = ("DeletionProtectionEnabled", "PointInTimeRecoverySpecification", "TableClass", "Tags")
 
 
-def cloudformation(table: TableDefinition) -> str:
-    """A template in JSON. Tools read it as YAML, which has no escaped surrogate pairs."""
-    properties = dict(table.request)
-    if stream := properties.pop("StreamSpecification", None):
-        properties["StreamSpecification"] = {"StreamViewType": stream["StreamViewType"]}
+def cloudformation(table: TableSpec) -> str:
+    """Return a template in JSON. It escapes no characters, because tools read it as YAML, without surrogate pairs."""
+    properties = table.request
+    if properties.pop("StreamSpecification", None):
+        properties["StreamSpecification"] = {"StreamViewType": table.stream_view}
     if table.ttl_attribute:
         properties["TimeToLiveSpecification"] = {"AttributeName": table.ttl_attribute, "Enabled": True}
     if table.recovery:
@@ -25,11 +28,11 @@ def cloudformation(table: TableDefinition) -> str:
     return json.dumps({"AWSTemplateFormatVersion": "2010-09-09", "Resources": resources}, indent=2, ensure_ascii=False)
 
 
-def _as_global(table: TableDefinition, properties: Json) -> Json:
-    """A GlobalTable's properties from a Table's. Every replica gets this region's settings."""
+def _as_global(table: TableSpec, properties: Json) -> Json:
+    """Convert a Table's properties to a GlobalTable's. Every replica gets this region's settings."""
     shared, own = _shared_and_own(properties)
     own |= {name: shared.pop(name) for name in _PER_REPLICA if name in shared}
-    if indexes := [_shared_and_own(each) for each in table.global_indexes]:
+    if indexes := [_shared_and_own(each) for each in shared.get("GlobalSecondaryIndexes", ())]:
         shared["GlobalSecondaryIndexes"] = [index for index, _ in indexes]
         own["GlobalSecondaryIndexes"] = [{"IndexName": index["IndexName"], **reads} for index, reads in indexes]
     shared["Replicas"] = [{"Region": region, **own} for region in table.replicas]
@@ -41,7 +44,7 @@ def _as_global(table: TableDefinition, properties: Json) -> Json:
 
 
 def _shared_and_own(owner: Json) -> tuple[Json, Json]:
-    """A table or index with its write capacity, and a replica's read capacity. Writes must have auto scaling."""
+    """Split a table or index into what replicas share and each one's read capacity. Writes must have auto scaling."""
     shared, own = dict(owner), dict[str, object]()
     if units := shared.pop("ProvisionedThroughput", None):
         scaling = dict.fromkeys(("MinCapacity", "MaxCapacity"), units["WriteCapacityUnits"])
@@ -55,25 +58,22 @@ def _shared_and_own(owner: Json) -> tuple[Json, Json]:
     return shared, own
 
 
-def terraform(table: TableDefinition, options: ClientOptions) -> str:
-    """The resource, and a provider that calls only the cluster. The resource has no vector indexes."""
-    request = table.request
-    view = request.get("StreamSpecification", {}).get("StreamViewType")
+def terraform(table: TableSpec, options: ClientOptions) -> str:
+    """Return the resource, which cannot have vector indexes, and a provider that calls only the cluster."""
+    types = replace(table, vector_indexes=()).without_unused_types().attribute_types
     resource = {
         "name": table.name,
-        "billing_mode": request["BillingMode"],
-        **_keys(table, ""),
-        **_capacity(request),
-        "table_class": request.get("TableClass"),
-        "deletion_protection_enabled": request.get("DeletionProtectionEnabled"),
-        "stream_enabled": bool(view),
-        "stream_view_type": view,
-        "tags": {tag["Key"]: tag["Value"] for tag in request.get("Tags", ())},
-        "attribute": [{"name": name, "type": kind} for name, kind in table.key_types.items()],
-        "local_secondary_index": [
-            _index(table, each) | {"hash_key": None} for each in request.get("LocalSecondaryIndexes", ())
-        ],
-        "global_secondary_index": [_index(table, each) for each in table.global_indexes],
+        "billing_mode": table.billing,
+        **_keys(table.keys),
+        **_capacity(table),
+        "table_class": table.table_class,
+        "deletion_protection_enabled": table.deletion_protection,
+        "stream_enabled": bool(table.stream_view),
+        "stream_view_type": table.stream_view,
+        "tags": table.tags,
+        "attribute": [{"name": name, "type": kind} for name, kind in types.items()],
+        "local_secondary_index": [_index(each) | {"hash_key": None} for each in table.local_indexes],
+        "global_secondary_index": [_index(each) for each in table.global_indexes],
         "ttl": table.ttl_attribute and [{"attribute_name": table.ttl_attribute, "enabled": True}],
         "point_in_time_recovery": table.recovery and [{"enabled": True}],
     }
@@ -87,39 +87,39 @@ def terraform(table: TableDefinition, options: ClientOptions) -> str:
     }
     label = re.sub(r"[^A-Za-z0-9_]|^(?=[0-9]|$)", "_", table.name)
     blocks = (_block(f'resource "aws_dynamodb_table" "{label}"', resource), _block('provider "aws"', provider))
-    omitted = [f"# Left out: the vector index {_expression(name)}.\n" for name in table.vector_indexes]
+    omitted = [f"# Left out: the vector index {_expression(name)}.\n" for name in table.vector_spaces]
     return "".join(omitted) + "\n\n".join(map("\n".join, blocks))
 
 
-def _keys(table: TableDefinition, index: str) -> Json:
-    roles = {role: list(table.key(index, role)) for role in ("HASH", "RANGE")}
+def _keys(keys: KeySchema) -> Json:
+    roles = {"HASH": keys.hash, "RANGE": keys.range}
     if any(names[1:] for names in roles.values()):
         return {"key_schema": [{"attribute_name": name, "key_type": role} for role in roles for name in roles[role]]}
     return {f"{role.lower()}_key": names[0] for role, names in roles.items() if names}
 
 
-def _capacity(owner: Json) -> Json:
-    units, limits = owner.get("ProvisionedThroughput", {}), owner.get("OnDemandThroughput", {})
-    ceilings = {f"max_{way.lower()}_request_units": limits.get(f"Max{way}RequestUnits") for way in ("Read", "Write")}
+def _capacity(owner: TableSpec | Index) -> Json:
+    ceilings = {"max_read_request_units": owner.on_demand_read, "max_write_request_units": owner.on_demand_write}
+    ceilings = {name: units for name, units in ceilings.items() if units > 0}
     return {
-        "read_capacity": units.get("ReadCapacityUnits"),
-        "write_capacity": units.get("WriteCapacityUnits"),
-        "on_demand_throughput": limits and [ceilings],
+        "read_capacity": owner.throughput.read,
+        "write_capacity": owner.throughput.write,
+        "on_demand_throughput": ceilings and [ceilings],
     }
 
 
-def _index(table: TableDefinition, index: Json) -> Json:
+def _index(index: Index) -> Json:
     return {
-        "name": index["IndexName"],
-        **_keys(table, index["IndexName"]),
-        "projection_type": index["Projection"]["ProjectionType"],
-        "non_key_attributes": tuple(index["Projection"].get("NonKeyAttributes", ())),
+        "name": index.name,
+        **_keys(index.keys),
+        "projection_type": index.projection,
+        "non_key_attributes": index.non_key_attributes,
         **_capacity(index),
     }
 
 
 def _block(heading: str, members: Json) -> Iterator[str]:
-    """A list stands for nested blocks. Empty and false members are left out."""
+    """Yield the lines of a block. A list stands for nested blocks. Empty and false members are left out."""
     arguments = {name: value for name, value in members.items() if value and not isinstance(value, list)}
     width = max(map(len, arguments), default=0)
     yield f"{heading} {{"

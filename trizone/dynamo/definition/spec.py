@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
 from trizone.dynamo.definition import members
-from trizone.dynamo.table import Index, KeySchema, ScalarType, StreamView, Table, Throughput
+from trizone.dynamo.table import Index, KeySchema, ScalarType, StreamView, Table, Throughput, VectorSpace
 
 _INDEXES: Final = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes", "VectorIndexes")
 _COPIED: Final = (
@@ -129,6 +129,24 @@ class TableSpec:
         keys = self.indexes[index].keys if index else self.keys
         names = {"": keys.attributes, "HASH": keys.hash, "RANGE": keys.range}[role]
         return {name: self.attribute_types[name] for name in names}
+
+    @property
+    def vector_spaces(self) -> dict[str, VectorSpace]:
+        """What each vector index searches, by the index's name."""
+        return {index.name: index.vector for index in self.vector_indexes if index.vector}
+
+    def search_schema(self, index: str, role: Literal["", "HASH", "INLINE_FILTER"] = "") -> dict[str, ScalarType]:
+        """Return the types of the attributes in a vector index's search schema: of all, or of those in one role."""
+        hashed = self.key(index)
+        roles = {name: "HASH" if name in hashed else "INLINE_FILTER" for name in self.vector_spaces[index].schema}
+        return {name: self.attribute_types[name] for name in roles if role in ("", roles[name])}
+
+    def without_unused_types(self) -> TableSpec:
+        """Return the table with only the attribute types that its key and indexes need, as CreateTable demands."""
+        used = members.used_attributes(self.table)
+        return replace(
+            self, attribute_types={name: kind for name, kind in self.attribute_types.items() if name in used}
+        )
 
 
 def _creation_request(given: dict[str, Any]) -> dict[str, Any]:

@@ -120,7 +120,7 @@ def test_an_attribute_stays_defined_while_an_index_of_any_kind_needs_it():
     assert forms.delete_index(both, "by-shop").build().result == VECTORS
     deletion = forms.delete_index(both, "near").build()
     assert deletion.request == {"TableName": "t", "VectorIndexUpdates": [{"Delete": {"IndexName": "near"}}]}
-    assert (deletion.result.types, deletion.result.vector_indexes) == ({"pk": "S", "shop": "S"}, {})
+    assert (deletion.result.attribute_types, deletion.result.vector_indexes) == ({"pk": "S", "shop": "S"}, ())
 
 
 def test_vector_indexes_and_provisioned_capacity_exclude_each_other():

@@ -23,7 +23,7 @@ async def capacity_tab(header: TableHeader) -> None:
 class _CapacityTab:
     def __init__(self, header: TableHeader) -> None:
         self._header, self._name = header, header.table.name
-        indexes = {each["IndexName"]: each["IndexName"] for each in header.table.global_indexes}
+        indexes = {each.name: each.name for each in header.table.global_indexes}
         with box("stack") as self._body:
             self._draw_switches()
             with box("line") as choice:

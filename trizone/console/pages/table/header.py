@@ -7,12 +7,12 @@ from typing import Final
 
 from nicegui import ui
 
-from trizone.console.model.actions import TableDefinition
 from trizone.console.model.forms import ActionForm
 from trizone.console.model.table_view import TableDetails
 from trizone.console.pages.form_dialog import FormDialog
 from trizone.console.pages.frame import PageFrame
 from trizone.console.pages.widgets import ActionButton, Redrawn, box, link_tabs, show_state, text
+from trizone.dynamo.definition.spec import TableSpec
 
 TABS: Final = ("Items", "Vectors", "Overview", "Capacity", "Stream", "Triggers", "Backups")
 REFRESH_S: Final = 0.8
@@ -40,7 +40,7 @@ class TableHeader:
         self.watch(lambda new: summary.set_text(new.summary))
 
     @property
-    def table(self) -> TableDefinition:
+    def table(self) -> TableSpec:
         """The current definition."""
         return self.details.definition
 
@@ -57,7 +57,7 @@ class TableHeader:
         """Open a dialog that changes the table."""
         FormDialog(self.session, form, self._refresh)
 
-    def form_button(self, form_of: Callable[[TableDefinition], ActionForm], classes: str = "") -> ActionButton:
+    def form_button(self, form_of: Callable[[TableSpec], ActionForm], classes: str = "") -> ActionButton:
         """A button that has the form's current title, and opens it."""
         button = ActionButton("", lambda: self.open_form(form_of(self.table)), classes)
         self.watch(lambda new: button.set_text(form_of(new.definition).title))

@@ -9,11 +9,12 @@ from typing import Final
 from nicegui import ui
 
 from trizone.console.model import item_actions
-from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.actions import ApiAction
 from trizone.console.model.values import blank_item, item_text, key_text, parse_item
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ModeSwitch, ProblemLine, box, sheet, text
 from trizone.console.session import ConsoleSession
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
 
@@ -31,7 +32,7 @@ class ItemEditor:
     def __init__(
         self,
         session: ConsoleSession,
-        table: TableDefinition,
+        table: TableSpec,
         old: Item | None,
         done: Callable[[], Awaitable[None]],
     ) -> None:

@@ -6,23 +6,25 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from nicegui import ui
 
-from trizone.console.model.actions import ApiAction, TableDefinition
+from trizone.console.model.actions import ApiAction
 from trizone.console.model.item_actions import KEY_OPERATORS, OPERATORS, Criterion, search
 from trizone.console.model.values import TYPES
 from trizone.console.pages.widgets import FIELD_PROPS, ActionButton, ModeSwitch, Redrawn, box, choice_field, text_field
+from trizone.dynamo.definition.spec import TableSpec
 
 
 class SearchForm:
     """Enter in a field calls `run`, as Ctrl+Enter does in the statement. Each edit calls `changed`."""
 
-    def __init__(self, table: TableDefinition, run: Callable[[], Awaitable[None]], changed: Callable[[], None]) -> None:
+    def __init__(self, table: TableSpec, run: Callable[[], Awaitable[None]], changed: Callable[[], None]) -> None:
         self._table = table
         self._changed = changed
         self._keys: list[Criterion] = []
         self._filters: dict[int, Criterion] = {}
         self._mode = ModeSwitch(("Scan or query", "PartiQL"), self._select)
         with box("stack") as self._conditions, box("keys"):
-            self._index = choice_field("Table or index", {"": table.name} | {name: name for name in table.indexes}, "")
+            indexes = {each.name: each.name for each in table.local_indexes + table.global_indexes}
+            self._index = choice_field("Table or index", {"": table.name} | indexes, "")
             keys = Redrawn("keys key-fields", self._draw_keys)
         self._statement = ui.textarea("Statement", value=f'SELECT * FROM "{table.name}"', on_change=changed)
         self._statement.props(f"{FIELD_PROPS} autogrow").set_visibility(False)

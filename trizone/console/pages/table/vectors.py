@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from typing import Final
 
 from nicegui import ui
 
-from trizone.console.model.actions import ApiAction, Json
+from trizone.console.model.actions import ApiAction
 from trizone.console.model.cells import GridCell
 from trizone.console.model.item_actions import get_item, search_vectors, vector_text
 from trizone.console.model.table_view import vector_label
@@ -27,6 +26,7 @@ from trizone.console.pages.widgets import (
     text,
     text_field,
 )
+from trizone.dynamo.table import Index
 from trizone.dynamo.values import Item
 from trizone.local.terminal import counted
 
@@ -39,7 +39,7 @@ _VECTOR_LENGTH_MAX: Final = 300_000
 async def vectors_tab(header: TableHeader) -> None:
     """Draw the tab. The form starts afresh when an index comes or goes."""
 
-    def draw(indexes: Mapping[str, Json]) -> None:
+    def draw(indexes: tuple[Index, ...]) -> None:
         if indexes:
             _VectorSearch(header)
         else:
@@ -67,7 +67,7 @@ class _VectorSearch:
         schema.show(self._index.value)
 
     def _draw_form(self) -> Redrawn[str]:
-        names = list(self._table.vector_indexes)
+        names = list(self._table.vector_spaces)
         with box("line"):
             self._index = choice_field("Vector index", names, names[0])
             self._about = text(classes="muted sentence")
@@ -88,11 +88,9 @@ class _VectorSearch:
     def _draw_schema(self, index: str) -> None:
         self._about.text = vector_label(self._table, index)
         self._top = text_field("Results (TopK)", "10")
-        self._values = {
-            name: text_field(f"{name} ({label})")
-            for role, label in (("HASH", "partition key"), ("INLINE_FILTER", "filter"))
-            for name in self._table.search_schema(index, role)
-        }
+        labels = dict.fromkeys(self._table.search_schema(index, "HASH"), "partition key")
+        labels |= dict.fromkeys(self._table.search_schema(index, "INLINE_FILTER"), "filter")
+        self._values = {name: text_field(f"{name} ({label})") for name, label in labels.items()}
         for field in (self._top, *self._values.values()):
             field.on_value_change(self._preview).on("keydown.enter", self._button.press, [])
         self._preview()
@@ -119,7 +117,7 @@ class _VectorSearch:
             [GridCell(f"{each['Score']:.7g}", "value"), GridCell("Similar", action=f"{_SIMILAR}{at}"), *row]
             for at, (each, row) in enumerate(zip(results, rows, strict=True))
         )
-        is_product = self._table.vector_indexes[action.request["IndexName"]]["DistanceFunction"] == "DOT_PRODUCT"
+        is_product = self._table.vector_spaces[action.request["IndexName"]].distance == "DOT_PRODUCT"
         self._summary.text = f"{counted(len(rows), 'result')} · {'highest' if is_product else 'lowest'} score first"
         self._results.visible = True
 
