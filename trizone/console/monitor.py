@@ -6,10 +6,9 @@ import threading
 import time
 from typing import Final
 
-from trizone.cli.fault import DEFAULT_SECONDS
 from trizone.client.cluster_client import ClusterClient
 from trizone.cluster.clients.survey import PATH, QUICK_PATH
-from trizone.cluster.faults.model import FaultStatus
+from trizone.cluster.faults.model import DEFAULT_SECONDS, FaultStatus
 from trizone.cluster.wire.common_pb2 import CatalogUpdate
 from trizone.console.model.capacity_view import TableThrottling
 from trizone.console.model.cluster_view import ClusterPicture, events_between, stopped_nodes

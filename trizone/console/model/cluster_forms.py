@@ -9,10 +9,17 @@ from typing import Any, Final, Literal
 
 from msgspec import inspect
 
-from trizone.cli.fault import DEFAULT_SECONDS
 from trizone.cluster.clients.commands import SplitPartition, ThrottleTable, Throttling
 from trizone.cluster.faults.messages import ClearFaults
-from trizone.cluster.faults.model import KINDS, OPTION_HELP, REQUEST_KINDS, Fault, FaultStatus, fault_from
+from trizone.cluster.faults.model import (
+    DEFAULT_SECONDS,
+    KINDS,
+    OPTION_HELP,
+    REQUEST_KINDS,
+    Fault,
+    FaultStatus,
+    fault_from,
+)
 from trizone.console.model.actions import CommandAction
 from trizone.console.model.cells import UNKNOWN, Cells, GridCell, count_text
 from trizone.console.model.forms import ActionForm, FieldGroup, FormField, whole_number
