@@ -8,11 +8,11 @@ from urllib.parse import quote
 
 import orjson
 
+from trizone.cluster.net.aws_client import AwsClient, emulator_key
 from trizone.cluster.net.http_client import HttpAnswer, HttpError
-from trizone.cluster.runtime.clock import Clock, real_clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
-from trizone.router.triggers.endpoint import ServiceEndpoint
 
 CALL_TIMEOUT_S: Final = 900.0
 """The longest timeout that a function can have on Lambda."""
@@ -27,21 +27,23 @@ class InvokeSink:
     """The sink of one mapping. Its connections are its own, so a function that hangs holds up no other."""
 
     def __init__(self, settings: RouterSettings, clock: Clock) -> None:
-        self._endpoint = ServiceEndpoint.of(settings.lambda_endpoint, "lambda", settings)
-        self._clock = real_clock(clock)
+        key = emulator_key(
+            settings.trigger_access_key_id, settings.trigger_secret_access_key, settings.region, "lambda"
+        )
+        self._client = AwsClient(settings.lambda_endpoint, key, clock)
 
     async def deliver(self, batch: RecordBatch) -> Outcome:
         """As `Sink.deliver`."""
         path = f"/2015-03-31/functions/{quote(batch.mapping.function_name, safe='')}/invocations"
         try:
-            return judge(await self._endpoint.post(path, _HEADERS, batch.event(), self._clock.wall(), CALL_TIMEOUT_S))
+            return judge(await self._client.send("POST", path, _HEADERS, batch.event(), CALL_TIMEOUT_S))
         except HttpError as error:
             # A proxy closes connections while its server is down, and that must not use up a batch's attempts.
             return Raised(str(error)) if error.past_limit else NotCalled(str(error))
 
     def close(self) -> None:
         """Close the connections."""
-        self._endpoint.client.close()
+        self._client.close()
 
 
 def judge(answer: HttpAnswer) -> Outcome:

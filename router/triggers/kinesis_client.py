@@ -8,22 +8,23 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
-import orjson
 
+from trizone.cluster.net.aws_client import AwsClient, emulator_key
 from trizone.cluster.net.http_client import HttpError
-from trizone.cluster.runtime.clock import Clock, real_clock
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
-from trizone.router.triggers.endpoint import ServiceEndpoint
+from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 
 STREAM_ARN: Final = re.compile(r"arn:aws[a-z-]*:kinesis:([a-z0-9-]+):\d{12}:stream/[a-zA-Z0-9_.-]{1,128}")
-DESCRIBE_S: Final = 3.0
-PUT_S: Final = 30.0
+DESCRIBE_TIMEOUT_S: Final = 3.0
+PUT_TIMEOUT_S: Final = 30.0
 MESSAGE_LENGTH_MAX: Final = 300
 
 _TOO_LARGE: Final = "HTTP 413"
+_Answer = TypeVar("_Answer")
 
 
 def stream_name(arn: str) -> str:
@@ -66,27 +67,28 @@ class _DescribeAnswer(msgspec.Struct, rename="pascal"):
     stream_description: _Description
 
 
-class _ErrorAnswer(msgspec.Struct):
-    type: str = msgspec.field(name="__type")
-    message: str | None = None
-
-
 class KinesisClient:
     """Calls `kinesis_endpoint`. Its methods raise KinesisError."""
 
     def __init__(self, settings: RouterSettings, clock: Clock) -> None:
-        self._endpoint = ServiceEndpoint.of(settings.kinesis_endpoint, "kinesis", settings)
-        self._clock = real_clock(clock)
+        key = emulator_key(
+            settings.trigger_access_key_id, settings.trigger_secret_access_key, settings.region, "kinesis"
+        )
+        self._client = AwsClient(settings.kinesis_endpoint, key, clock)
 
     async def status(self, name: str) -> str:
         """The stream's StreamStatus."""
-        answer = await self._call("DescribeStream", {"StreamName": name, "Limit": 1}, _DescribeAnswer, DESCRIBE_S)
-        return str(answer.stream_description.stream_status)
+        answer = await self._call(
+            "DescribeStream", {"StreamName": name, "Limit": 1}, _DescribeAnswer, DESCRIBE_TIMEOUT_S
+        )
+        return answer.stream_description.stream_status
 
     async def put_records(self, name: str, records: Sequence[tuple[str, memoryview]]) -> list[KinesisError | None]:
         """Send pairs of partition key and data. Returns the error of each."""
         entries = [{"PartitionKey": key, "Data": b64encode(data).decode()} for key, data in records]
-        results = (await self._call("PutRecords", {"StreamName": name, "Records": entries}, _PutAnswer, PUT_S)).records
+        results = (
+            await self._call("PutRecords", {"StreamName": name, "Records": entries}, _PutAnswer, PUT_TIMEOUT_S)
+        ).records
         if len(results) != len(records):
             raise KinesisError(f"Kinesis gave {len(results)} results for {len(records)} records")
         return [
@@ -95,22 +97,16 @@ class KinesisClient:
 
     def close(self) -> None:
         """Close the idle connections."""
-        self._endpoint.client.close()
+        self._client.close()
 
-    async def _call(self, operation: str, body: dict[str, Any], shape: type, seconds: float) -> Any:
-        headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": f"Kinesis_20131202.{operation}"}
+    async def _call(self, operation: str, request: dict[str, Any], shape: type[_Answer], timeout_s: float) -> _Answer:
         try:
-            answer = await self._endpoint.post("/", headers, orjson.dumps(body), self._clock.wall(), seconds)
+            return await self._client.call(f"Kinesis_20131202.{operation}", request, shape, timeout_s)
         except HttpError as error:
             raise KinesisError(str(error)) from None
-        try:
-            if answer.status == 200:
-                return msgspec.json.decode(answer.body, type=shape)
-            refusal = msgspec.json.decode(answer.body, type=_ErrorAnswer)
-        except (msgspec.DecodeError, UnicodeError):
-            text = f"{self._endpoint.client.url} does not speak Kinesis's protocol; check kinesis_endpoint"
-            raise KinesisError(text, f"HTTP {answer.status}") from None
-        raise KinesisError(
-            refusal.message or "no reason; check kinesis_endpoint",
-            _TOO_LARGE if answer.status == 413 else refusal.type.split("#")[-1],
-        )
+        except ApiError as error:
+            if error.type == NOT_AN_API_ERROR:
+                text = f"{self._client.url} does not speak Kinesis's protocol; check kinesis_endpoint"
+                raise KinesisError(text, f"HTTP {error.status}") from None
+            code = _TOO_LARGE if error.status == 413 else error.type
+            raise KinesisError(error.message or "no reason; check kinesis_endpoint", code) from None

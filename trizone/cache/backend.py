@@ -24,11 +24,12 @@ from trizone.cluster.cache_routes import (
     StoreList,
 )
 from trizone.cluster.cache_settings import CacheSettings
-from trizone.cluster.net.http_client import IDLE_MAX, HttpClient, HttpError
+from trizone.cluster.net.aws_client import AwsClient, body_of
+from trizone.cluster.net.http_client import IDLE_MAX, HttpError
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.security.signing import SigningKey, signed_headers
+from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.settings import SettingsError
-from trizone.dynamo.errors import ApiError, internal, unavailable, validation
+from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError, internal, unavailable, validation
 
 DECISION_S: Final = 3.0
 """How long a router's decision is reused, and so how long a revoked permission lasts."""
@@ -52,8 +53,11 @@ class RouterBackend:
         self, settings: CacheSettings, clock: Clock, refusal_reason: Callable[[str], str] = lambda _: ""
     ) -> None:
         """Raises SettingsError."""
-        self._http = HttpClient(settings.router_endpoint, _trusted(settings.router_authorities), ANSWER_BYTES_MAX)
-        self._key = SigningKey(settings.dax_access_key_id, settings.dax_secret_access_key, settings.region)
+        key = SigningKey(settings.dax_access_key_id, settings.dax_secret_access_key, settings.region)
+        trusted = _trusted(settings.router_authorities)
+        self._client = AwsClient(
+            settings.router_endpoint, key if key.access_key else None, clock, trusted, ANSWER_BYTES_MAX
+        )
         self._name, self._clock, self._refusal_reason = settings.dax_cluster_name, clock, refusal_reason
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_MAX))
         self._open_until = self._silent_until = float("-inf")
@@ -113,7 +117,7 @@ class RouterBackend:
             if error.status >= 500:
                 raise
             raise SettingsError(
-                f"{self._http.url} refuses the cache: {error.message.rstrip('. ')}. "
+                f"{self._client.url} refuses the cache: {error.message.rstrip('. ')}. "
                 "Check region, dax_access_key_id and dax_secret_access_key."
             ) from None
         if refusal_reason := self._refusal_reason(decision.auth):
@@ -121,7 +125,7 @@ class RouterBackend:
 
     def close(self) -> None:
         """Close the idle connections."""
-        self._http.close()
+        self._client.close()
 
     async def _ask(self, question: msgspec.Struct, kind: Any) -> Any:
         body = await self._send("PUT", PATH + type(question).__name__, {}, msgspec.json.encode(question))
@@ -131,7 +135,7 @@ class RouterBackend:
         try:
             answer = msgspec.json.decode(body, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError):
-            raise self._outage(f"{self._http.url} does not answer as a Trizone router does") from None
+            raise self._outage(f"{self._client.url} does not answer as a Trizone router does") from None
         if self._logged_outage:
             self._logged_outage = False
             _log.info("the router answers now")
@@ -144,26 +148,16 @@ class RouterBackend:
         return unavailable(cause)
 
     async def _send(self, method: str, path: str, headers: dict[str, str], body: bytes) -> bytes:
-        async with taking_turn(self._turns[path]):
-            path, headers = self._http.prefix + path, {**headers, "host": self._http.authority}
-            if self._key.access_key:
-                headers = signed_headers(self._key, self._clock.wall(), method, path, headers, body)
-            try:
-                answer = await self._http.request(method, path, headers, body, TIMEOUT_S)
-            except HttpError as error:
-                raise self._outage(str(error)) from None
-        if answer.status != 200:
-            raise self._error(answer.status, answer.body)
-        return answer.body
-
-    def _error(self, status: int, body: bytes) -> ApiError:
         try:
-            error = orjson.loads(body)
-            kind, message = error["__type"].rpartition("#")[2], error.get("message") or error.get("Message") or ""
-        except (ValueError, LookupError, TypeError, AttributeError):
-            return self._outage(f"{self._http.url} answers with HTTP status {status}; it may be too old for a cache")
-        reasons = error.get("CancellationReasons", ())
-        return ApiError(kind, message, status=status, item=error.get("Item"), details=reasons)
+            async with taking_turn(self._turns[path]):
+                return body_of(await self._client.send(method, path, headers, body, TIMEOUT_S))
+        except HttpError as error:
+            raise self._outage(str(error)) from None
+        except ApiError as error:
+            if error.type != NOT_AN_API_ERROR:
+                raise
+            cause = f"{self._client.url} answers with HTTP status {error.status}; it may be too old for a cache"
+            raise self._outage(cause) from None
 
 
 def _trusted(authorities: str) -> ssl.SSLContext | None:

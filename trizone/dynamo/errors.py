@@ -49,6 +49,9 @@ class ApiError(Exception):
     of one type apart reads `reason`, never `message`.
     """
 
+    request_id = ""
+    """The id that another server gave to the request which it answered with this error."""
+
     def __init__(
         self,
         type: str,  # noqa: A002

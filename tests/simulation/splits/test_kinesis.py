@@ -13,7 +13,7 @@ from tests.support.fakes.kinesis import FakeKinesis
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import _internal_table
 from trizone.cluster.features import Feature
-from trizone.router.triggers.endpoint import ServiceEndpoint
+from trizone.cluster.net.aws_client import AwsClient
 from trizone.router.triggers.progress_table import PURPOSE
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import layout
@@ -24,7 +24,7 @@ ITEMS = range(12)
 @pytest.fixture
 def kinesis():
     fake = FakeKinesis(EAST, WEST)
-    with patch.object(ServiceEndpoint, "post", staticmethod(fake.post)):
+    with patch.object(AwsClient, "send", staticmethod(fake.send)):
         yield fake
 
 

@@ -42,8 +42,8 @@ class FakeKinesis:
                 self.records[name].append(record)
         return 200, {"Records": results}
 
-    async def post(self, _path, headers, body, _now, _seconds):
-        """In place of `ServiceEndpoint.post`."""
+    async def send(self, _method, _path, headers, body, _timeout_s):
+        """In place of `AwsClient.send`."""
         if self.is_down:
             raise HttpError("the server cannot be reached")
         status, answer = self.answer(headers["x-amz-target"], body)

@@ -10,10 +10,11 @@ import msgspec
 
 from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyUnreachableError, no_such_key
 from trizone.cluster.encryption.key_states import ACCESS_DENIED, DISABLED, INVALID_STATE, NOT_FOUND
-from trizone.cluster.net.http_client import HttpAnswer, HttpClient, HttpError
-from trizone.cluster.runtime.clock import Clock, real_clock
-from trizone.cluster.security.signing import SigningKey, signed_headers
+from trizone.cluster.net.aws_client import AwsClient, emulator_key
+from trizone.cluster.net.http_client import HttpError
+from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, Settings
+from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 
 CALL_TIMEOUT_S: Final = 3.0
 STATE_KEPT_S: Final = 0.5
@@ -49,26 +50,19 @@ class _Decrypted(msgspec.Struct, rename="pascal"):
     plaintext: bytes
 
 
-class _KmsFailure(msgspec.Struct):
-    type: str = msgspec.field(default="", name="__type")
-    message: str | None = None
-    capitalized: str | None = msgspec.field(default=None, name="Message")
-
-
 class KmsService:
     """A `KeyService`."""
 
     def __init__(self, settings: Settings, clock: Clock) -> None:
-        self._client, self._clock = HttpClient(settings.kms_endpoint), clock
-        access_key, secret = settings.kms_access_key_id or "trizone", settings.kms_secret_access_key or "trizone"
-        self._signing_key = SigningKey(access_key, secret, settings.region, "kms")
+        key = emulator_key(settings.kms_access_key_id, settings.kms_secret_access_key, settings.region, "kms")
+        self._client, self._clock, self._region = AwsClient(settings.kms_endpoint, key, clock), clock, settings.region
         self._default = settings.kms_default_key
         self._usable_until: dict[str, float] = {}
 
     async def describe(self, key: str) -> str:
         """An ARN in the placeholder account names a key of the account that the credentials belong to."""
         key = key or self._default
-        is_local = key.startswith(f"arn:aws:kms:{self._signing_key.region}:{DEFAULT_ACCOUNT_ID}:")
+        is_local = key.startswith(f"arn:aws:kms:{self._region}:{DEFAULT_ACCOUNT_ID}:")
         key_id = key.rpartition(":")[2].removeprefix("key/") if is_local else key
         found = (await self._call("DescribeKey", key, {"KeyId": key_id}, _DescribedKey)).key_metadata
         if found.key_state in _STATES:
@@ -99,34 +93,21 @@ class KmsService:
         self._client.close()
 
     async def _call(self, operation: str, key: str, request: dict[str, Any], shape: type[T]) -> T:
-        client, body = self._client, msgspec.json.encode(request)
-        headers = {
-            "host": client.authority,
-            "content-type": "application/x-amz-json-1.1",
-            "x-amz-target": f"TrentService.{operation}",
-        }
-        path = f"{client.prefix}/"
-        headers = signed_headers(self._signing_key, real_clock(self._clock).wall(), "POST", path, headers, body)
         try:
-            answer = await client.request("POST", path, headers, body, CALL_TIMEOUT_S)
-            if answer.status == 200:
-                return msgspec.json.decode(answer.body, type=shape)
+            return await self._client.call(f"TrentService.{operation}", request, shape, CALL_TIMEOUT_S)
         except HttpError as error:
             raise KeyUnreachableError(f"{error}.") from None
-        except (ValueError, msgspec.DecodeError, RecursionError):
-            raise KeyUnreachableError(f"{client.url} did not answer {operation} as KMS does.") from None
-        raise self._failure(operation, key, answer)
+        except ApiError as error:
+            raise self._failure(operation, key, error) from None
 
-    def _failure(self, operation: str, key: str, answer: HttpAnswer) -> Exception:
-        try:
-            failure = msgspec.json.decode(answer.body, type=_KmsFailure)
-        except (ValueError, msgspec.DecodeError, RecursionError):
-            failure = _KmsFailure()
-        code, reason = failure.type.rpartition("#")[2][:100], (failure.message or failure.capitalized or "")[:500]
-        request_id = answer.headers.get("x-amzn-requestid", "")[:100]
+    def _failure(self, operation: str, key: str, error: ApiError) -> Exception:
+        if error.status == 200:
+            return KeyUnreachableError(f"{self._client.url} did not answer {operation} as KMS does.")
+        code, reason = ("", "") if error.type == NOT_AN_API_ERROR else (error.type[:100], error.message[:500])
+        request_id = error.request_id[:100]
         names_only_key = operation == "DescribeKey"  # the others have a context, on which a policy may depend
-        if answer.status >= 500 or not (code in REFUSALS or (names_only_key and code == "ValidationException")):
-            said = f"{code or f'status {answer.status}'} {reason}".strip().rstrip(".")
+        if error.status >= 500 or not (code in REFUSALS or (names_only_key and code == "ValidationException")):
+            said = f"{code or f'status {error.status}'} {reason}".strip().rstrip(".")
             return KeyUnreachableError(f"{self._client.url} answered {operation} with {said}.")
         if code == NOT_FOUND:
             return no_such_key(key, request_id)

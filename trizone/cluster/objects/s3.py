@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from obstore import exceptions
 from obstore.store import S3Store
 
-from trizone.cluster.objects.s3_listing import S3Key, list_page
+from trizone.cluster.objects.s3_listing import list_page
 from trizone.cluster.objects.store import (
     AccessDeniedError,
     NoSuchBucketError,
@@ -27,6 +27,7 @@ from trizone.cluster.objects.store import (
     folder_of,
     is_valid_key,
 )
+from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.settings import Settings
 
 if TYPE_CHECKING:
@@ -183,12 +184,12 @@ def _credentials(settings: Settings) -> dict[str, Any]:
     }
 
 
-def _known_key(settings: Settings) -> S3Key | None:
+def _known_key(settings: Settings) -> SigningKey | None:
     """The key in use, unless obstore fetches it from a service."""
     if not settings.s3_ambient_credentials:
-        return S3Key(settings.s3_access_key_id, settings.s3_secret_access_key)
-    key = S3Key(*(os.environ.get(name, "") for name in (*_AMBIENT_SOURCES[0], "AWS_SESSION_TOKEN")))
-    return key if key.id and key.secret else None
+        return SigningKey(settings.s3_access_key_id, settings.s3_secret_access_key, settings.s3_region, "s3")
+    access_key, secret, token = (os.environ.get(name, "") for name in (*_AMBIENT_SOURCES[0], "AWS_SESSION_TOKEN"))
+    return SigningKey(access_key, secret, settings.s3_region, "s3", token) if access_key and secret else None
 
 
 def _ambient_problem() -> str:

@@ -2,40 +2,36 @@
 
 from __future__ import annotations
 
-import hmac
 from contextlib import closing
-from datetime import UTC, datetime
 from hashlib import sha256
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import quote, urlencode, urlsplit
 from xml.etree import ElementTree
 
 from trizone.cluster.objects.store import ObjectInfo
 from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.security.signing import SigningKey, signed_headers
 from trizone.cluster.settings import Settings
 
 _PAGE_BYTES_MAX: Final = 16 << 20
 _NO_BODY: Final = sha256().hexdigest()
 
 
-class S3Key(NamedTuple):
-    """Credentials. Without an `id`, requests are not signed."""
+def list_page(
+    settings: Settings, key: SigningKey, bucket: str, prefix: str, token: str
+) -> tuple[list[ObjectInfo], str]:
+    """Return the objects of one page, and the token of the next or "". Blocks. Raises OSError and ValueError.
 
-    id: str
-    secret: str
-    token: str = ""
-
-
-def list_page(settings: Settings, key: S3Key, bucket: str, prefix: str, token: str) -> tuple[list[ObjectInfo], str]:
-    """The objects of one page, and the token of the next or "". Blocks. Raises OSError and ValueError."""
+    Without an access key, the request is not signed.
+    """
     url = urlsplit(settings.s3_endpoint)
     path = f"{url.path.rstrip('/')}/{quote(bucket)}"
     fields = ({"continuation-token": token} if token else {}) | {"list-type": "2", "prefix": prefix}
     query, headers = urlencode(fields, quote_via=quote), {"host": url.netloc}
-    if key.id:
-        stamp = datetime.fromtimestamp(SystemClock().wall(), UTC).strftime("%Y%m%dT%H%M%SZ")
-        headers = _signed(key, settings.s3_region, stamp, f"GET\n{path}\n{query}", url.netloc)
+    if key.access_key:
+        headers["x-amz-content-sha256"] = _NO_BODY
+        headers = signed_headers(key, SystemClock().wall(), "GET", f"{path}?{query}", headers, b"")
     try:
         with closing((HTTPSConnection if url.scheme == "https" else HTTPConnection)(url.netloc, timeout=120)) as server:
             server.request("GET", f"{path}?{query}", headers=headers)
@@ -55,17 +51,3 @@ def list_page(settings: Settings, key: S3Key, bucket: str, prefix: str, token: s
 def _object(entry: ElementTree.Element) -> ObjectInfo:
     key, size, etag = (entry.findtext("{*}" + name, "") for name in ("Key", "Size", "ETag"))
     return ObjectInfo(key, int(size), etag.strip('"'))
-
-
-def _signed(key: S3Key, region: str, stamp: str, request: str, host: str) -> dict[str, str]:
-    """The headers of Signature Version 4. `request` has the method, the path and the sorted query, one a line."""
-    headers = {"host": host, "x-amz-content-sha256": _NO_BODY, "x-amz-date": stamp}
-    if key.token:
-        headers["x-amz-security-token"] = key.token
-    names, scope = ";".join(headers), f"{stamp[:8]}/{region}/s3/aws4_request"
-    canonical = "\n".join([request, *(f"{name}:{value}" for name, value in headers.items()), "", names, _NO_BODY])
-    digest = f"AWS4{key.secret}".encode()
-    for part in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{sha256(canonical.encode()).hexdigest()}"):
-        digest = hmac.digest(digest, part.encode(), "sha256")
-    proof = f"Credential={key.id}/{scope}, SignedHeaders={names}, Signature={digest.hex()}"
-    return headers | {"authorization": f"AWS4-HMAC-SHA256 {proof}"}
