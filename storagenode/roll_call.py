@@ -11,6 +11,7 @@ from trizone.cluster.clients.roll_call import CALL_TIMEOUT_S, METHOD
 from trizone.cluster.flush_counts import Witness
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import node_pb2
+from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.log.errors import LogForgotten
 from trizone.storagenode.replicas.node_parts import NodeParts
 
@@ -65,13 +66,12 @@ async def _excuse_lost_disks(parts: NodeParts, witness: Witness) -> None:
 
 async def _ask_auto_admin(parts: NodeParts, witness: Witness, address: str) -> None:
     """Any member may have led, and so may have heard this node's reports."""
-    pause = PAUSE_SECONDS_FIRST
+    backoff = Backoff(PAUSE_SECONDS_FIRST, PAUSE_SECONDS_MAX)
     while True:
         with suppress(TransportError):
             witness.roll_call.check((await _call(parts, address)).stamp)
             return
-        await asyncio.sleep(pause)
-        pause = pause if witness.roll_call.is_waiting else min(2 * pause, PAUSE_SECONDS_MAX)
+        await asyncio.sleep(PAUSE_SECONDS_FIRST if witness.roll_call.is_waiting else backoff.next())
 
 
 async def _call(parts: NodeParts, address: str, *, is_waiting: bool = False) -> node_pb2.RollCall:

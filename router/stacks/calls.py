@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import orjson
 
 from trizone.cluster.requests.call import TableLockedError
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.reasons import Reason
 from trizone.router.context import RequestContext
@@ -91,11 +92,11 @@ class StackCalls:
 
     async def with_retries(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
         """Repeat the attempt with the newest catalog while its failure may pass."""
-        clock, pause_s = self.context.clock, PAUSE_MIN_S
+        clock, backoff = self.context.clock, Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
         began = answered = clock.boottime()
         while True:
             try:
-                if pause_s > PAUSE_MIN_S:
+                if backoff.retries:
                     await self.confirm()
                 return await attempt()
             except ApiError as error:
@@ -106,8 +107,7 @@ class StackCalls:
                 if not ((is_outage and now < answered + OUTAGE_S) or (is_busy and now < began + BUSY_S)):
                     raise
                 answered = answered if is_outage else now
-            await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+            await asyncio.sleep(backoff.next())
 
     async def invoke(self, name: str, request: dict[str, Any], fixed_id: str = "") -> Any:
         """One operation's result."""

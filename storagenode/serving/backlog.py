@@ -18,6 +18,7 @@ from typing import Final
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.serving.load import ServingLoad
 from trizone.storagenode.serving.read_pacing import ReadPace
 
@@ -131,12 +132,14 @@ class Backlog:
             await self._has_room.wait()
 
     async def _run(self) -> None:
-        pause = 0.0
+        pause, idle = 0.0, Backoff(IDLE_SECONDS_MIN, IDLE_SECONDS_MAX)
         self._load.share_turn(+1)
         try:
             while self.queues:
                 await self._pause(pause)
-                pause = 0.0 if self._turn() else min(max(2 * pause, IDLE_SECONDS_MIN), IDLE_SECONDS_MAX)
+                if has_advanced := self._turn():
+                    idle.reset()
+                pause = 0.0 if has_advanced else idle.next()
                 self._has_room.set()
         except Exception:
             _log.exception("a request failed")

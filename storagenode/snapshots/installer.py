@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.wire import replication_pb2
+from trizone.dynamo.backoff import Backoff
 from trizone.replication.membership import Membership
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -76,7 +77,7 @@ class Installer:
         self._queued: set[int] = set()  # partitions whose repair has the next turn
         self._sources: dict[int, int] = {}  # partition → the repair source to use instead of the leader
         self._refused: set[int] = set()  # partitions whose source has no intact snapshot
-        self._pauses: WeakKeyDictionary[HostedReplica, float] = WeakKeyDictionary()  # after its next failure
+        self._backoffs: WeakKeyDictionary[HostedReplica, Backoff] = WeakKeyDictionary()
         self._reserved: dict[HostedReplica, int] = {}  # the bytes that each running download needs
         self._without_space: WeakSet[HostedReplica] = WeakSet()
         self.installed = 0
@@ -129,9 +130,8 @@ class Installer:
             if backs_off and hosted.partition_id in self._sources:  # callers of `mend` have their own backoff
                 await self._pause(hosted, RETRY_SECONDS)
             elif backs_off:
-                pause = self._pauses.get(hosted, RETRY_SECONDS)
-                self._pauses[hosted] = min(2 * pause, RETRY_SECONDS_MAX)
-                await self._pause(hosted, pause)
+                backoff = self._backoffs.setdefault(hosted, Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX))
+                await self._pause(hosted, backoff.next())
         finally:
             self._busy.discard(hosted.partition_id)
 
@@ -163,7 +163,7 @@ class Installer:
             snapshot = await self._fetch(hosted)
             if snapshot is not None:
                 await self._put_in_place(hosted, snapshot)
-                self._pauses.pop(hosted, None)
+                self._backoffs.pop(hosted, None)
         finally:
             hosted.fetching = False
             self._reserved.pop(hosted, None)

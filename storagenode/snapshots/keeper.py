@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.copier import SnapshotCopier, has_state, is_wasteful
@@ -45,7 +46,7 @@ class SnapshotKeeper:
         self._asked_at = float("-inf")
         self._compact_at = 0.0
         self._weighed: dict[HostedReplica, int] = {}  # the applied position at the last look
-        self._compact_retries: dict[HostedReplica, tuple[float, float]] = {}  # the next try, and the pause after it
+        self._compact_retries: dict[HostedReplica, tuple[float, Backoff]] = {}  # with the time of the next try
 
     def want(self, hosted: HostedReplica) -> None:
         """Request a newer snapshot of this replica."""
@@ -86,15 +87,16 @@ class SnapshotKeeper:
             position = hosted.partition.applied.position
             if self._weighed.get(hosted) == position or not _may_compact(hosted):
                 continue
-            retry_at, pause = self._compact_retries.get(hosted, (now, RETRY_SECONDS))
+            retry_at, backoff = self._compact_retries.get(
+                hosted, (now, Backoff(RETRY_SECONDS, COMPACT_RETRY_SECONDS_MAX))
+            )
             if not is_wasteful(hosted.store):
                 self._weighed[hosted] = position
                 self._compact_retries.pop(hosted, None)
             elif retry_at <= now:
                 await self._copier.take(hosted)
                 if _may_compact(hosted) and is_wasteful(hosted.store):
-                    longer = min(2 * pause, COMPACT_RETRY_SECONDS_MAX)
-                    self._compact_retries[hosted] = self._clock.boottime() + pause, longer
+                    self._compact_retries[hosted] = self._clock.boottime() + backoff.next(), backoff
                 return
         self._compact_at = now + COMPACT_SECONDS
 

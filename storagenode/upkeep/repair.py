@@ -11,6 +11,7 @@ import logging
 from functools import partial
 from typing import Final
 
+from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.log.errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.replicas.health import Blocked, Damage, Found, HealthState, NoSource
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -82,7 +83,7 @@ class Repairs:
 
     async def _repair(self, hosted: HostedReplica) -> None:
         offered: set[int] = set()
-        pause = AGAIN_SECONDS_FIRST
+        backoff = Backoff(AGAIN_SECONDS_FIRST, AGAIN_SECONDS_MAX)
         try:
             while hosted.health.is_damaged and not hosted.dropped:
                 if hosted.health.faults == {Damage.LOG_READ} and await self._reads_again(hosted):
@@ -97,8 +98,7 @@ class Repairs:
                         raise
                     self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
                     hosted.change_health(Blocked(NEEDS_SPACE))
-                await asyncio.sleep(pause)
-                pause = min(2 * pause, AGAIN_SECONDS_MAX)
+                await asyncio.sleep(backoff.next())
         finally:
             self._busy.discard(hosted)
         if not hosted.dropped:

@@ -20,8 +20,12 @@ class Backoff:
 
     def next(self) -> float:
         """Return the seconds to wait before the next attempt."""
-        delay_s = min(self._first_s * (1 << min(self.retries, 64)), self._max_s)
         self.retries += 1
+        return self.delay(self.retries - 1)
+
+    def delay(self, retries: int) -> float:
+        """Return the delay that follows this many earlier ones, for a caller that counts them itself."""
+        delay_s = min(self._first_s * (1 << min(retries, 64)), self._max_s)
         return delay_s * self._jitter.uniform(0.6, 1) if self._jitter else delay_s
 
     def reset(self) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from trizone.cluster.configuration import PREFIX
 from trizone.cluster.system.processes import guarding
+from trizone.dynamo.backoff import Backoff
 from trizone.launcher.parent import PARENT_VARIABLE
 
 STEADY_S = 30.0
@@ -29,7 +30,7 @@ cluster works without that process.
 CANNOT_BE_STARTED = 1
 
 
-class Backoff:
+class RestartDelay:
     """The delay before a restart: zero at first, then increasing."""
 
     def __init__(self) -> None:
@@ -38,9 +39,7 @@ class Backoff:
     def after(self, lived_s: float) -> float:
         """Seconds to wait after the process ran for `lived_s`."""
         self.deaths = 1 if lived_s >= STEADY_S else self.deaths + 1
-        if self.deaths == 1:
-            return 0.0
-        return float(min(PAUSE_FIRST_S * 2 ** (self.deaths - 2), PAUSE_MAX_S))
+        return 0.0 if self.deaths == 1 else Backoff(PAUSE_FIRST_S, PAUSE_MAX_S).delay(self.deaths - 2)
 
     @property
     def looping(self) -> bool:
@@ -107,7 +106,7 @@ class Child:
         self.unfit = ""
         self._say = say
         self._changed = changed
-        self._backoff = Backoff()
+        self._backoff = RestartDelay()
         self._process: asyncio.subprocess.Process | None = None
         self._stopping = asyncio.Event()
         self._may_run = asyncio.Event()

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from trizone.launcher import supervisor
-from trizone.launcher.supervisor import STEADY_S, Backoff, Child, Command, how_it_ended, last_line
+from trizone.launcher.supervisor import STEADY_S, Child, Command, RestartDelay, how_it_ended, last_line
 
 SLEEPER = (
     "import signal, sys; signal.signal(signal.SIGTERM, lambda *_: sys.exit(0)); print('up', flush=True); signal.pause()"
@@ -22,7 +22,7 @@ STUBBORN = "import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); print(
 
 
 def test_pauses_grow_from_nothing_to_a_bound() -> None:
-    backoff = Backoff()
+    backoff = RestartDelay()
     pauses = [backoff.after(0.1) for _ in range(10)]
     assert pauses[0] == 0
     assert pauses == sorted(pauses)
@@ -30,7 +30,7 @@ def test_pauses_grow_from_nothing_to_a_bound() -> None:
 
 
 def test_a_steady_life_makes_good_for_earlier_deaths() -> None:
-    backoff = Backoff()
+    backoff = RestartDelay()
     for _ in range(supervisor.LOOP_AFTER):
         backoff.after(0.1)
     assert backoff.looping

@@ -22,6 +22,7 @@ from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError, check_level
 from trizone.cluster.net.transport import Stream, Transport, TransportError
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import admin_pb2, common_pb2, node_pb2
+from trizone.dynamo.backoff import Backoff
 
 BACKOFF_MIN = 0.1
 BACKOFF_MAX = 2.0
@@ -141,18 +142,17 @@ class CatalogClient:
 
     async def _follow(self) -> None:
         """Watch the auto-admins in turn, forever. Poll storage nodes while none is available."""
-        backoff = BACKOFF_MIN
+        backoff = Backoff(BACKOFF_MIN, BACKOFF_MAX)
         while True:
             try:
                 if await self._admin.follow("Admin/Watch", self._watch):
-                    backoff = BACKOFF_MIN
+                    backoff.reset()
                 else:
                     await self._ask_nodes(REFRESH_TIMEOUT if self._topology.version else COPY_TIMEOUT)
             except TooOldError as error:
                 self._refuse(error)
                 return
-            await asyncio.sleep(backoff)
-            backoff = min(BACKOFF_MAX, 2 * backoff)
+            await asyncio.sleep(backoff.next())
 
     async def _watch(self, stream: Stream, updates: Updates) -> None:
         try:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from trizone.cluster.consumer.lease import Lease
 from trizone.cluster.consumer.ports import Host, ShardRecords, Sink
 from trizone.cluster.runtime.clock import Clock
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.triggers.batches import Outcome, Record, RecordBatch, batches
 from trizone.dynamo.triggers.cursor import ShardCursor
@@ -117,16 +118,15 @@ class Term:
 
     async def with_retries(self, request: Callable[[], Awaitable[T]]) -> T:
         """The host's answer, however many tries that takes."""
-        pause_s = PAUSE_MIN_S
+        backoff = Backoff(PAUSE_MIN_S, REFUSED_PAUSE_MAX_S)
         try:
             while True:
                 try:
                     return await request()
                 except ApiError as error:
-                    if pause_s > PAUSE_MIN_S:  # a changed table or a split fails one request
+                    if backoff.retries:  # a changed table or a split fails one request
                         self.report(request, error.message, READ_FAILED)
-                    await asyncio.sleep(pause_s)
-                    pause_s = min(2 * pause_s, PAUSE_MAX_S if error.status >= 500 else REFUSED_PAUSE_MAX_S)
+                    await asyncio.sleep(min(backoff.next(), PAUSE_MAX_S) if error.status >= 500 else backoff.next())
         finally:
             self.report(request, "")
 

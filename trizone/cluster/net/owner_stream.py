@@ -13,6 +13,7 @@ from typing import Final
 
 from trizone.cluster.net.sender import Sender
 from trizone.cluster.net.transport import Stream, Transport, TransportError
+from trizone.dynamo.backoff import Backoff
 
 LIFE_SECONDS: Final = 0.5
 SILENT_TURNS_MAX: Final = 5
@@ -115,7 +116,7 @@ class OwnerStream:
         self._method = method
         self._receive = receive
         self._changed = changed
-        self._pause = PAUSE_SECONDS
+        self._backoff = Backoff(PAUSE_SECONDS, LIFE_SECONDS)
 
     async def run(self) -> None:
         """Try the addresses in turn until cancelled."""
@@ -126,13 +127,13 @@ class OwnerStream:
                 except (TransportError, OSError):
                     continue
                 await self._follow(BatchedStream(stream))
-            await asyncio.sleep(self._pause)
-            self._pause = min(LIFE_SECONDS, 2 * self._pause)
+            await asyncio.sleep(self._backoff.next())
 
     async def _follow(self, stream: BatchedStream) -> None:
         def receive(message: bytes) -> None:
             if self.owner is None:
-                self.owner, self._pause = stream, PAUSE_SECONDS
+                self.owner = stream
+                self._backoff.reset()
                 self._changed()
             if message:
                 self._receive(message)

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from trizone.cluster.system.sockets import unacknowledged_bytes
+from trizone.dynamo.backoff import Backoff
 
 PART_BYTES: Final = 64 << 10
 RECEIVE_BYTES: Final = 64 << 10
@@ -61,9 +62,9 @@ class PacedTlsTransport:
             transport.write(part[:PART_BYTES])
         if self._closing and not parts and not transport.is_closing():
             transport.close()
-            self._end_input_after_delivery(DELIVERY_CHECK_S)
+            self._end_input_after_delivery(Backoff(DELIVERY_CHECK_S, 1.0))
 
-    def _end_input_after_delivery(self, pause_s: float) -> None:
+    def _end_input_after_delivery(self, backoff: Backoff) -> None:
         """Stop waiting for the client's close_notify, which no idle client sends (RFC 8446, section 6.1).
 
         The client must have everything first: its next byte to a closed socket would discard what is still queued.
@@ -71,7 +72,7 @@ class PacedTlsTransport:
         if connection := self._transport.get_extra_info("socket"):  # None once the connection has ended
             with suppress(OSError), connection.dup() as copy:  # uvloop's own has no `shutdown`
                 if self._transport.get_write_buffer_size() or unacknowledged_bytes(copy):
-                    asyncio.get_running_loop().call_later(pause_s, self._end_input_after_delivery, min(2 * pause_s, 1))
+                    asyncio.get_running_loop().call_later(backoff.next(), self._end_input_after_delivery, backoff)
                 else:
                     copy.shutdown(socket.SHUT_RD)
 

@@ -16,10 +16,12 @@ import msgspec
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.requests.call import DiskFullError, TableLockedError
 from trizone.cluster.wire import common_pb2
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import ApiError, in_doubt, unavailable
 
 PAUSE_MIN = 0.020
 PAUSE_MAX = 0.100
+_BACKOFF = Backoff(PAUSE_MIN, PAUSE_MAX)
 HOPS_MAX = 2
 """Consecutive retries without backoff: enough to try each of three replicas once."""
 SUSPICION = 0.5
@@ -73,7 +75,7 @@ class RetryCounts(msgspec.Struct, kw_only=True):
             self.hops += 1
             return Retry(node, 0.0)
         self.hops = 0
-        pause = min(PAUSE_MAX, PAUSE_MIN * (1 << min(self.pauses, 3)))
+        pause = _BACKOFF.delay(self.pauses)
         self.pauses += 1
         return Retry(node, pause)
 

@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import Any, Final, Generic, TypeVar
 
 from trizone.cluster.features import TooOldError
+from trizone.dynamo.backoff import Backoff
 
 PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 10.0
@@ -97,14 +98,15 @@ class Tasks:
 
 
 async def _until_it_returns(name: str, work: Callable[[], Awaitable[None]]) -> None:
-    loop, pause_s = asyncio.get_running_loop(), 0.0
+    loop, backoff = asyncio.get_running_loop(), Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
     while True:
         began = loop.time()
         try:
             return await work()
         except Exception:
-            pause_s = PAUSE_MIN_S if loop.time() - began > PAUSE_MAX_S else max(PAUSE_MIN_S, 2 * pause_s)
-            pause_s = min(PAUSE_MAX_S, pause_s)
+            if loop.time() - began > PAUSE_MAX_S:
+                backoff.reset()
+            pause_s = backoff.next()
             RESTARTS[name] += 1
             _log.exception("the task %s failed, and starts again in %.1f s", name, pause_s)
             if (task := asyncio.current_task()) is not None and task.cancelling():

@@ -8,12 +8,14 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, Record, Returned, batches, first_failure
 from trizone.dynamo.triggers.failures import AGE_EXCEEDED, RETRIES_EXHAUSTED, Failure
 from trizone.dynamo.triggers.mappings import UNLIMITED, EventSourceMapping
 
 PAUSE_MIN_S: Final = 0.05
 PAUSE_MAX_S: Final = 5.0
+_BACKOFF: Final = Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
 """The pause before a batch is sent again doubles up to this."""
 ERROR_LENGTH_MAX: Final = 1_000
 
@@ -22,7 +24,7 @@ ERROR_LENGTH_MAX: Final = 1_000
 class _Attempted:
     records: Sequence[Record]
     attempts: int = 0
-    pause_s: float = 0.0
+    pauses: int = 0
 
 
 class Delivery:
@@ -51,7 +53,7 @@ class Delivery:
     @property
     def pause_s(self) -> float:
         """How long to wait before the next call."""
-        return self._parts[0].pause_s if self._parts else 0.0
+        return _BACKOFF.delay(self._parts[0].pauses - 1) if self._parts and self._parts[0].pauses else 0.0
 
     def expire(self, now_ms: int) -> Failure | None:
         """Give up the next batch's records that are too old, if there are any."""
@@ -78,7 +80,7 @@ class Delivery:
             part.attempts += 1
             if UNLIMITED < self._mapping.retries_max < part.attempts:
                 return self._give_up(len(part.records), RETRIES_EXHAUSTED, now_ms)
-        part.pause_s = min(PAUSE_MAX_S, max(PAUSE_MIN_S, 2 * part.pause_s))
+        part.pauses += 1
         return None
 
     def succeeds_with(self, outcome: Outcome) -> bool:
