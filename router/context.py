@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 from uuid import UUID
 
 import msgspec
@@ -15,11 +15,19 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID, RouterSettings
 
 if TYPE_CHECKING:
-    from trizone.cluster.requests.executor import Executor
+    from collections.abc import Awaitable, Callable
+
+    from trizone.cluster.requests.executor import CallRunner
     from trizone.cluster.runtime.tasks import Tasks
+    from trizone.dynamo.table import Table
+    from trizone.router.access.guard import Principal
     from trizone.router.catalog import RouterCatalog
 
 _new_hash = blake2b(digest_size=8).copy  # faster than the constructor
+
+
+def _without_gateway(*_: object) -> NoReturn:
+    raise AssertionError("only a gateway's context can run other operations")
 
 
 class RequestContext(msgspec.Struct, kw_only=True):
@@ -36,7 +44,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
     invocation_id: str = ""
     body_crc: int = 0
     catalog: RouterCatalog
-    executor: Executor
+    executor: CallRunner
     clock: Clock
     random: RandomSource
     region: str = "us-east-1"
@@ -46,9 +54,9 @@ class RequestContext(msgspec.Struct, kw_only=True):
     settings: RouterSettings | None = None
     storage: ObjectStorage | None = None
     unlock: Unlock = without_keys
-    check_in_replica: Any = None
-    caller: Any = None
-    invoke: Any = None
+    check_in_replica: Callable[[str, dict[str, Any], Principal | None, Table], None] = _without_gateway
+    caller: Principal | None = None
+    invoke: Callable[[str, dict[str, Any], Principal | None, str], Awaitable[bytes]] = _without_gateway
     background: Tasks | None = None
     fixed_id: str = ""
     """The TableId or mapping UUID that the request creates or concerns. A table with another one counts as missing."""

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from trizone.cluster.features import Feature
 from trizone.cluster.monitoring import request_feed, usage_feed
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.requests.call import PartitionSplitError, TableLockedError
-from trizone.cluster.requests.executor import REQUEST_TIME_MAX, Executor
+from trizone.cluster.requests.executor import REQUEST_TIME_MAX
 from trizone.cluster.security.sigv4 import Request, access_key
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.checksum import crc32
@@ -147,7 +147,7 @@ class Gateway:
             operation.shape.validate(body)
             journey.context = self._context_of(received, operation, account, caller)
             if self._usage.watched and operation.spec.members is not None:
-                journey.context.executor = cast(Executor, CallTap(self._executor))
+                journey.context.executor = CallTap(self._executor)
             if (faults := self._faults) is not None and faults.active:
                 journey.plan = faults.wrap(operation, journey.drop_reply)
             else:
@@ -323,7 +323,7 @@ class Gateway:
 
 
 class _RequestHandler:
-    """The state of one request in the pipeline. `context` is set once the body has passed shape validation."""
+    """The state of one request in the pipeline. Until its body is valid, `context` is the gateway's template."""
 
     __slots__ = (
         "_began",
@@ -344,7 +344,6 @@ class _RequestHandler:
 
     operation: Operation
     plan: Planner
-    context: RequestContext
     reply: Callable[[storage_pb2.Reply], bytes]
 
     def __init__(self, gateway: Gateway, received: HttpRequest, began: float, respond: Respond) -> None:
@@ -353,6 +352,7 @@ class _RequestHandler:
         self._respond = respond
         self._received = received
         self.request_id = received.request_id
+        self.context = gateway._context
         self.name = ""
         self.protocol: ApiProtocol = _JSON
         self.body: dict[str, Any] = _NOTHING
@@ -432,8 +432,9 @@ class _RequestHandler:
             told |= {"node_seconds": self.node_ms / 1000, "elsewhere_seconds": round(seconds - self.node_ms / 1000, 3)}
         return told
 
-    def _held_s(self) -> float:
-        return self.context.held_s if hasattr(self, "context") else 0.0
+    def _is_valid(self) -> bool:
+        """Return whether the request names an operation, and its body has passed that operation's shape."""
+        return self.context is not self._gateway._context
 
     def _table(self) -> str:
         """The table that the request names, "" if it names none, several, or anything else."""
@@ -447,11 +448,11 @@ class _RequestHandler:
         if received.waited or received.has_left:
             gateway._executor.clients.pop(self.request_id, None)
         gateway._observer.answered(self.name, self._table(), answer.status, error, seconds + received.waited)
-        if seconds >= gateway._slow_seconds and seconds - self._held_s() >= gateway._slow_seconds:
+        if seconds >= gateway._slow_seconds and seconds - self.context.held_s >= gateway._slow_seconds:
             gateway._slow_log.add(self._began + seconds, partial(self._slow_line, answer.status, error, seconds))
         if gateway._feed.watched:
             self._record(answer, error, message, seconds + received.waited)
-        if gateway._usage.watched and hasattr(self, "context"):
+        if gateway._usage.watched and self._is_valid():
             record_usage(gateway._usage, self.operation, self.body, self.context, error)
         self._respond(answer)
 
@@ -459,7 +460,7 @@ class _RequestHandler:
         record = request_feed.RequestRecord(
             time=self._gateway._clock.wall(),
             operation=self.name,
-            table=tables_of(self.operation if hasattr(self, "context") else None, self.body),
+            table=tables_of(self.operation if self._is_valid() else None, self.body),
             status=answer.status,
             error=error,
             message=shortened(message),

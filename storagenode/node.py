@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from functools import partial
 from random import Random
@@ -136,6 +136,7 @@ class StorageNode:
         self.space = DiskSpace(settings, seams.disk, seams.stores, seams.clock)
         self.keys = NodeKeys(seams.ring)
         self._metrics_address = ""
+        self._opened = ExitStack()  # what a start must close before it tries again
 
     @property
     def address(self) -> str:
@@ -148,7 +149,7 @@ class StorageNode:
         """Recover the state on disk and listen. Raises IdentityError, LogError, StoreError, OSError."""
         self._metrics_address = metrics_address
         executor, disk = self._seams.executor, self._seams.disk
-        await when_there_is_room(self._recover, self._undo_start, executor, self.space, disk, self.settings.data)
+        await when_there_is_room(self._recover, self._opened.close, executor, self.space, disk, self.settings.data)
         handlers = Handlers(
             unary={
                 "Node/Catalog": self._endpoints.answer_catalog,
@@ -165,11 +166,6 @@ class StorageNode:
         )
         self._server = await self.transport.serve(self.settings.listen, handlers)
 
-    def _undo_start(self) -> None:
-        for name in ("replicas", "log"):
-            if (opened := self.__dict__.pop(name, None)) is not None:
-                opened.close()
-
     def _recover(self) -> None:
         settings, seams = self.settings, self._seams
         disk, data = seams.disk, settings.data
@@ -177,6 +173,7 @@ class StorageNode:
         self._guard = DowngradeGuard(disk, data, self.identity)
         self._counts = FlushCounts(None if settings.ephemeral else disk, data)
         self.log, recovered, stop = open_log(disk, settings, self.identity, seams.stores, self._counts)
+        self._opened.callback(self.log.close)
         self.plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=self.identity.incarnation == 1)
         self._catalog.topology = load_catalog(disk, data)
         folder = SnapshotFolder(disk, f"{data}/snapshots")
@@ -278,6 +275,7 @@ class StorageNode:
     def _build_replication(self, folder: SnapshotFolder) -> NodeParts:
         clock, topology = self.clock, self._catalog.current
         self.replicas = replicas = ReplicaDirectory()
+        self._opened.callback(replicas.close)
         self.flusher = Flusher(self.log, self._seams.log_executor, clock, witness=self.witness)
         reader = EntryReader(self.log, self._seams.executor)
         self.damaged_segments = DamagedSegments()

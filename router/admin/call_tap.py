@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring.slow_log import SlowLog
 from trizone.cluster.monitoring.usage_feed import UsageFeed, UsageRecord
 from trizone.cluster.requests.call import Call
@@ -15,7 +16,7 @@ from trizone.router.api import Operation
 from trizone.router.context import RequestContext
 
 if TYPE_CHECKING:
-    from trizone.cluster.requests.executor import Executor
+    from trizone.cluster.requests.executor import CallRunner
 
 _Result: TypeAlias = storage_pb2.Reply | ApiError
 _failures = SlowLog(logging.getLogger(__name__), "the request's usage is unknown")
@@ -24,13 +25,14 @@ _failures = SlowLog(logging.getLogger(__name__), "the request's usage is unknown
 class CallTap:
     """Stands for the executor in one request, and keeps the replies to its calls. Writes report their index units."""
 
-    def __init__(self, executor: Executor) -> None:
-        self._executor = executor
+    def __init__(self, executor: CallRunner) -> None:
+        self._executor, self.clients = executor, executor.clients
         self._attempt = b""
         self.replies: list[tuple[Call, storage_pb2.Reply]] = []
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._executor, name)
+    @property
+    def topology(self) -> Topology:
+        return self._executor.topology
 
     def submit(self, call: Call, done: Callable[[_Result], None]) -> None:
         """As the executor's."""
@@ -74,8 +76,7 @@ def record_usage(
     feed: UsageFeed, operation: Operation, body: dict[str, Any], context: RequestContext, error: str
 ) -> None:
     """Add an answered request to the feed, if its calls were tapped. It never raises."""
-    tap: object = context.executor
-    if not isinstance(tap, CallTap):
+    if not isinstance(tap := context.executor, CallTap):
         return
     try:
         from trizone.router.admin.table_accesses import accesses_of

@@ -151,7 +151,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         self._address, client = client_of(transport.get_extra_info("peername"))
         self._secure = transport.get_extra_info("sslcontext") is not None
         if self._secure:
-            self._transport = cast(asyncio.Transport, PacedTlsTransport(self._transport))
+            self._transport = PacedTlsTransport(self._transport)
         self.server.opened(self)
         if self.server.limits.opened(client):
             self._client = client

@@ -38,6 +38,7 @@ class RouterTriggers:
         faults: TriggerFaults | None = None,
     ) -> None:
         self._settings, self._requests, self._transport, self._faults = settings, context, transport, faults
+        self._executor: Executor | None = None
         self.runners: list[ConsumerRunner] = []
         self._cached_host = lru_cache(HOSTS_CACHED)(self.host)  # each remembers where its shards are
         self._closers: list[Callable[[], Awaitable[None]]] = []
@@ -47,7 +48,7 @@ class RouterTriggers:
     def context(self) -> RequestContext:
         """With an executor of its own: waiting reads must not count as the load of clients, or queue behind it."""
         settings, context = self._settings, self._requests
-        executor = Executor(
+        self._executor = Executor(
             self._transport,
             context.catalog,
             context.clock,
@@ -56,7 +57,7 @@ class RouterTriggers:
             silence=settings.silent_node_seconds,
             outstanding_max=OUTSTANDING_MAX,
         )
-        return replace(context, executor=executor)
+        return replace(context, executor=self._executor)
 
     def host(self, mapping_id: str) -> MappingHost:
         """A host for the mapping."""
@@ -119,8 +120,8 @@ class RouterTriggers:
         await asyncio.gather(*(runner.close() for runner in self.runners), *(close() for close in self._closers))
         while self._serving:
             self._serving.pop().reschedule(0)
-        if "context" in vars(self):
-            await self.context.executor.close()
+        if self._executor is not None:
+            await self._executor.close()
 
 
 def _remote_ids(topology: Topology) -> list[str]:

@@ -42,7 +42,7 @@ from trizone.storagenode.state.regional import save_taken
 from trizone.storagenode.state.transactions.marks import Marks, MarkUpdates
 from trizone.storagenode.state.transactions.tokens import TokenUpdates
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import SCHEMA, Applied, Store, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import SCHEMA, Applied, StoreBroken, StoreRows, WriteBatch
 
 LAST_DELETE: Final = b"last delete"
 """The name of the row that holds the position of the partition's last delete: a missing item's version."""
@@ -52,7 +52,7 @@ _AFTER_SEAL: Final = (commands.SchemaCommand, ReadCommand, stream_shards.ShardsC
 """The commands that a sealed partition still applies. They change only named rows and change rows."""
 
 
-def last_delete(store: Store) -> int:
+def last_delete(store: StoreRows) -> int:
     """The applied position of the partition's last delete, 0 if there was none."""
     value = store.meta(LAST_DELETE)
     return 0 if value is None else int(_POSITION.unpack(value)[0])
@@ -63,7 +63,7 @@ class WriteBatchBuilder:
 
     def __init__(
         self,
-        store: Store,
+        store: StoreRows,
         local: LocalIndexes | None,
         marks: Marks,
         readers: ChangeReaders,

@@ -23,7 +23,7 @@ from trizone.dynamo.expiry import PAST_SECONDS_MAX, expires_at, needle_of
 from trizone.dynamo.keys import next_key
 from trizone.dynamo.table import Table
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 EXPIRY: Final = 30
 STEP_ROWS: Final = 128
@@ -90,13 +90,13 @@ class Expiry:
             batch.rows[row] = None
         return _saved(replace(self, filled=command.filled, purged=command.purged, through=command.through), batch)
 
-    def due(self, store: Store, now: int, after: bytes, count: int) -> list[bytes]:
+    def due(self, store: StoreRows, now: int, after: bytes, count: int) -> list[bytes]:
         """The store keys of the next index rows that have expired at `now`, starting past `after` if given."""
         low = after + b"\0" if after else layout.expiry_key(self.generation, max(0, now - PAST_SECONDS_MAX), b"")
         with closing(store.rows(low, layout.expiry_key(self.generation, now, b""))) as rows:
             return [key for key, _ in islice(rows, count)]
 
-    def next_step(self, store: Store) -> bytes:
+    def next_step(self, store: StoreRows) -> bytes:
         """The next backfill or cleanup entry."""
         gone: list[bytes] = []
         if not self.purged:
@@ -123,7 +123,7 @@ def with_schema(expiry: Expiry | None, table: Table, position: int, batch: Write
     )
 
 
-def load_expiry(store: Store, table: Table | None) -> Expiry | None:
+def load_expiry(store: StoreRows, table: Table | None) -> Expiry | None:
     """Load the expiry state from the store; `table` is the schema."""
     if table is None or (row := store.meta(_NAME)) is None:
         return None

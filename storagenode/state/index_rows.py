@@ -18,7 +18,7 @@ from trizone.storagenode.state.commands.indexes import IndexRowWrite, IndexWrite
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.writes.decisions import Answer, Propose
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 _POSITION = struct.Struct("<Q")
 _TAKEN: Final = b"taken "
@@ -28,7 +28,7 @@ DONE: Final = storage_pb2.WriteReply()
 class IndexRows:
     """The last accepted position of each source, applied and in flight."""
 
-    def __init__(self, store: Store, items: Items) -> None:
+    def __init__(self, store: StoreRows, items: Items) -> None:
         self._items = items
         self._store = store
         self._taken: dict[int, int] = {}
@@ -62,7 +62,7 @@ class IndexRows:
         self._taken.update(positions)
 
 
-def load_taken(store: Store, source: int) -> int:
+def load_taken(store: StoreRows, source: int) -> int:
     """The last applied position of a source; 0 if there is none."""
     value = store.meta(_TAKEN + b"%d" % source)
     return 0 if value is None else int(_POSITION.unpack(value)[0])

@@ -16,7 +16,7 @@ from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import Item, load
 from trizone.storagenode.state.writes.metering import IndexRowCosts
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import IndexCount, Store, WriteBatch
+from trizone.storagenode.storage.store import IndexCount, StoreRows, WriteBatch
 
 
 class Indexed(NamedTuple):
@@ -70,7 +70,7 @@ class LocalIndexes(IndexEntries):
     def apply(
         self,
         batch: WriteBatch,
-        store: Store,
+        store: StoreRows,
         counts: tuple[IndexCount, ...],
         key: bytes,
         replaced: bytes,

@@ -21,7 +21,7 @@ from trizone.storagenode.state.writes.item_collections import ItemCollections
 from trizone.storagenode.state.writes.metering import CONDITION_FAILED, UNMETERED
 from trizone.storagenode.state.writes.results import Write
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 _MISSING = OldItem(None, 0)
 
@@ -29,7 +29,7 @@ _MISSING = OldItem(None, 0)
 class Items:
     """Reads and changes items for every kind of write, and keeps the clock that stamps them."""
 
-    def __init__(self, store: Store, item_collection_bytes_max: int) -> None:
+    def __init__(self, store: StoreRows, item_collection_bytes_max: int) -> None:
         self._store = store
         self.meter = UNMETERED
         self.in_flight = InFlightMaps()

@@ -15,7 +15,7 @@ import msgspec
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.storagenode.state.changes.stream_inheritance import inherit_stream
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import StoreBroken, StoreRows, WriteBatch
 
 SEAL: Final = 60
 
@@ -82,7 +82,7 @@ def decode_seal(payload: bytes) -> SealCommand:
     return msgspec.msgpack.decode(payload[len(_PREFIX) :], type=SealCommand)
 
 
-def load_lineage(store: Store) -> Lineage:
+def load_lineage(store: StoreRows) -> Lineage:
     """Read the lineage from the store. Raises StoreBroken."""
     birth, seal, released = store.meta(_BIRTH), store.meta(_SEAL), store.row(layout.RELEASED_KEY)
     try:
@@ -95,7 +95,7 @@ def load_lineage(store: Store) -> Lineage:
         raise StoreBroken("a row of the partition's lineage has another form") from error
 
 
-def apply_seal(lineage: Lineage, command: SealCommand, store: Store, batch: WriteBatch) -> Lineage:
+def apply_seal(lineage: Lineage, command: SealCommand, store: StoreRows, batch: WriteBatch) -> Lineage:
     """Add a SEAL entry to `batch`."""
     assert lineage.seal is None, "a partition is sealed twice"
     named: dict[bytes, bytes | None] = {**_named_rows(store), **batch.meta}
@@ -104,7 +104,7 @@ def apply_seal(lineage: Lineage, command: SealCommand, store: Store, batch: Writ
     return Lineage(lineage.birth, command)
 
 
-def birth_batch(child: Store, birth: Birth, epoch: int, stamp: int) -> WriteBatch:
+def birth_batch(child: StoreRows, birth: Birth, epoch: int, stamp: int) -> WriteBatch:
     """The write that turns a copy of one half of a sealed partition into a child's first state."""
     named = _named_rows(child)
     batch = WriteBatch(msgspec.structs.replace(child.applied(), position=birth.position, epoch=epoch, stamp=stamp))
@@ -115,13 +115,13 @@ def birth_batch(child: Store, birth: Birth, epoch: int, stamp: int) -> WriteBatc
     return batch
 
 
-def release_batch(parent: Store) -> WriteBatch:
+def release_batch(parent: StoreRows) -> WriteBatch:
     """The write that turns a copy of a sealed partition's named rows and change rows into its store."""
     applied = msgspec.structs.replace(parent.applied(), items=0, size=0, indexes=())
     return WriteBatch(applied, rows={layout.RELEASED_KEY: layout.checked(applied.position.to_bytes(8, "little"))})
 
 
-def _named_rows(store: Store) -> dict[bytes, bytes]:
+def _named_rows(store: StoreRows) -> dict[bytes, bytes]:
     prefix = layout.meta_key(b"")
     with closing(store.rows(prefix, layout.prefix_end(layout.META))) as rows:
         return {key[len(prefix) :]: value for key, value in rows}

@@ -13,7 +13,7 @@ import dataclasses
 import struct
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from typing import Any, Final, cast
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,6 +23,7 @@ from trizone.storagenode.state.lineage import SealCommand, decode_seal, is_seal,
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Applied, Store, StoreBroken, WriteBatch
 
@@ -102,7 +103,7 @@ class LockedMachine(PartitionMachine):
         """Apply the oldest deferred entries. Returns whether none is left. Raises StoreError, also StoreLocked."""
         if entries := self._oldest():
             if self._replaying is None:
-                view = cast(Store, _Rewound(self._locked_store, entries[0].position - 1))
+                view = _Rewound(self._locked_store, entries[0].position - 1)
                 self._replaying = PartitionMachine(view, parent=self)
                 self.deduplication.applied = self._replaying.deduplication.applied
             first = self._replaying.applied.position + 1
@@ -141,9 +142,23 @@ class _Rewound:
     def __init__(self, store: Store, position: int) -> None:
         self._store = store
         self._position = position
+        self.get, self.scan, self.read_page, self.row, self.rows = (
+            store.get,
+            store.scan,
+            store.read_page,
+            store.row,
+            store.rows,
+        )
+        self.meta, self.collection_size, self.row_sum = store.meta, store.collection_size, store.row_sum
+        self.operation_ids = store.operation_ids
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._store, name)
+    @property
+    def keys(self) -> ReplicaKeys:
+        return self._store.keys
+
+    @property
+    def encrypted(self) -> bool:
+        return self._store.encrypted
 
     def applied(self) -> Applied:
         return replace(self._store.applied(), position=self._position)

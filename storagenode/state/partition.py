@@ -41,7 +41,7 @@ from trizone.storagenode.state.writes.evaluation import (
 from trizone.storagenode.state.writes.item_collections import ITEM_COLLECTION_BYTES_MAX
 from trizone.storagenode.state.writes.pipeline import WriteRun
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import SCHEMA, Applied, Store, WriteBatch
+from trizone.storagenode.storage.store import SCHEMA, Applied, StoreRows, WriteBatch
 
 __all__ = ["Answer", "Decision", "PartitionMachine", "Propose", "Repeat"]
 
@@ -51,7 +51,7 @@ class PartitionMachine:
 
     def __init__(
         self,
-        store: Store,
+        store: StoreRows,
         *,
         item_collection_bytes_max: int = ITEM_COLLECTION_BYTES_MAX,
         stale: StaleReads | None = None,
@@ -242,7 +242,7 @@ class PartitionMachine:
         assert self.schema is not None, "a partition without a schema serves nothing"
         return run_slice(self._store if request.consistent else self.eventual_rows(), request, page, self.schema)
 
-    def eventual_rows(self) -> Store | RowHistory:
+    def eventual_rows(self) -> StoreRows | RowHistory:
         """What an eventually consistent read sees: the store, unless a fault asks for a lag."""
         return self._stale.view(self._store, self.schema) if self._stale.active else self._store
 

@@ -22,7 +22,7 @@ from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, dump, load
 from trizone.storagenode.state.stale_reads import RowHistory
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ROWS = 64
 SLICE_BYTES = 64 * 1024
@@ -58,7 +58,7 @@ class _Evaluation:
     """What a query does to each row."""
 
     def __init__(
-        self, store: Store | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
+        self, store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
     ) -> None:
         self._store = store
         self._page = page
@@ -100,7 +100,7 @@ class _Evaluation:
         return units * READ_UNIT_SIZE, body
 
 
-def run_slice(store: Store | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
+def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
     """Evaluate the next rows of `request` into `page`. True when the page is finished. Raises CorruptItem."""
     start, end = _bounds(request, page)
     page.index = request.index

@@ -29,7 +29,7 @@ from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.items import Items
 from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.state.writes.evaluation import Changed
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 AHEAD: Final = "RegionalChangeAhead"
 """The failure type for a change that is too far ahead of this node's clock."""
@@ -52,7 +52,7 @@ class _Outcome:
 class Regional:
     """The last accepted position of each source, applied and in flight."""
 
-    def __init__(self, store: Store, items: Items) -> None:
+    def __init__(self, store: StoreRows, items: Items) -> None:
         self._store = store
         self._items = items
         self._taken: dict[SourcePartition, int] = {}
@@ -166,14 +166,14 @@ def _refusal(write: storage_pb2.RegionalWrite, table: Table, wall_ms: int) -> Ap
     return None
 
 
-def load_taken(store: Store, source: SourcePartition) -> int:
+def load_taken(store: StoreRows, source: SourcePartition) -> int:
     """The last applied position of a source; 0 if there is none."""
     value = store.meta(_name(source))
     return 0 if value is None else int(_POSITION.unpack(value)[0])
 
 
 def save_taken(batch: WriteBatch, source: SourcePartition, position: int) -> None:
-    """Store a source's last accepted position."""
+    """StoreRows a source's last accepted position."""
     batch.meta[_name(source)] = _POSITION.pack(position)
 
 

@@ -15,7 +15,7 @@ from typing import Final
 
 from trizone.dynamo.table import Table
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 HISTORY_BYTES_MAX: Final = 32 << 20
 """Per replica. Beyond it, the oldest writes become visible early."""
@@ -25,7 +25,7 @@ ROW_OVERHEAD_BYTES: Final = 1_000
 class RowHistory:
     """The replaced rows of one store, and the view of the store before they were replaced."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: StoreRows) -> None:
         self._store = store
         self._order: deque[tuple[float, bytes, int]] = deque()
         self._before: dict[bytes, deque[bytes | None]] = {}  # by whole key, oldest first
@@ -52,14 +52,14 @@ class RowHistory:
                 del self._before[key]
 
     def get(self, key: bytes) -> bytes | None:
-        """As `Store.get`."""
+        """As `StoreRows.get`."""
         versions = self._before.get(layout.row_prefix(0) + key)
         return versions[0] if versions else self._store.get(key)
 
     def scan(
         self, start: bytes, end: bytes, *, reverse: bool = False, index: int = 0
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """As `Store.scan`."""
+        """As `StoreRows.scan`."""
         (low, high), skipped = layout.row_range(start, end, index), len(layout.row_prefix(index))
         old = {key[skipped:]: versions[0] for key, versions in self._before.items() if low <= key < high}
         restored = sorted(((key, row) for key, row in old.items() if row is not None), reverse=reverse)
@@ -74,7 +74,7 @@ class StaleReads:
     def __init__(self) -> None:
         self.active = False
         self._window: Callable[[Table], tuple[float, float] | None] = lambda _: None
-        self._histories: dict[Store, RowHistory] = {}
+        self._histories: dict[StoreRows, RowHistory] = {}
 
     def begin(self, window: Callable[[Table], tuple[float, float] | None]) -> None:
         """`window` gives the time that a table's reads see and the present time, or None if the table has no lag."""
@@ -85,11 +85,11 @@ class StaleReads:
         self.active = False
         self._histories.clear()
 
-    def forget(self, store: Store) -> None:
+    def forget(self, store: StoreRows) -> None:
         """Drop the history of a store whose content was replaced."""
         self._histories.pop(store, None)
 
-    def record(self, store: Store, schema: Table | None, batch: WriteBatch) -> None:
+    def record(self, store: StoreRows, schema: Table | None, batch: WriteBatch) -> None:
         """Call it before each write to a store."""
         if schema is None or (window := self._window(schema)) is None:
             self.forget(store)
@@ -98,7 +98,7 @@ class StaleReads:
         history.record(batch, window[1])
         history.advance(window[0])
 
-    def view(self, store: Store, schema: Table | None) -> Store | RowHistory:
+    def view(self, store: StoreRows, schema: Table | None) -> StoreRows | RowHistory:
         """The rows that an eventually consistent read sees now."""
         history = self._histories.get(store)
         if history is None or schema is None or (window := self._window(schema)) is None:

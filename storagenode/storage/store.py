@@ -58,17 +58,17 @@ class StoreCopy(Protocol):
         ...
 
 
-class Store(Protocol):
-    """The applied state of one partition replica. Reads see whole writes only.
+class StoreRows(Protocol):
+    """The part of a `Store` that a state machine uses. Reads see whole writes only.
 
     Errors are StoreErrors. Any read, and closing a scan, also raises CorruptItem if a damaged row may hide another.
     """
 
-    keys: ReplicaKeys
-    """Set by its user. Without their cipher, whatever needs an item or the sum of an encrypted store raises
-    StoreLocked."""
-    encrypted: bool
-    """Whether its files hold items only in envelopes. Callers always see plain rows."""
+    @property
+    def keys(self) -> ReplicaKeys: ...
+
+    @property
+    def encrypted(self) -> bool: ...
 
     def get(self, key: bytes) -> bytes | None:
         """An item's stored bytes, header included, by its row key."""
@@ -121,6 +121,20 @@ class Store(Protocol):
         memory."""
         ...
 
+    def operation_ids(self) -> Iterator[OperationIdRow]:
+        """All operation id rows kept, in order of position."""
+        ...
+
+
+class Store(StoreRows, Protocol):
+    """The applied state of one partition replica: its rows, and the files that hold them."""
+
+    keys: ReplicaKeys
+    """Set by its user. Without their cipher, whatever needs an item or the sum of an encrypted store raises
+    StoreLocked."""
+    encrypted: bool
+    """Whether its files hold items only in envelopes. Callers always see plain rows."""
+
     def begin_walk(self) -> RowWalk:
         """Start a sliced walk over all rows. Replacing or closing the store voids it."""
         ...
@@ -130,10 +144,6 @@ class Store(Protocol):
 
         Call this method, and later `walk.end`, on the thread that calls `write`.
         """
-        ...
-
-    def operation_ids(self) -> Iterator[OperationIdRow]:
-        """All operation id rows kept, in order of position."""
         ...
 
     def persist(self) -> None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final
 
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 from trizone.storagenode.vectors.blocks import VectorBlock
 
 IDLE_SECONDS: Final = 2.0
@@ -69,7 +69,7 @@ class RowsBefore:
 class ReplicaBlocks:
     """The blocks of one store. They do not overlap."""
 
-    def __init__(self, cache: VectorCache, store: Store) -> None:
+    def __init__(self, cache: VectorCache, store: StoreRows) -> None:
         self.cache = cache
         self.store = store
         self.watching: list[RowsBefore] = []

@@ -17,7 +17,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.table import VectorSpace
 from trizone.storagenode.state.stale_reads import RowHistory
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 from trizone.storagenode.vectors.blocks import BlockView, VectorBlock
 from trizone.storagenode.vectors.cache import ReplicaBlocks, RowsBefore
 from trizone.storagenode.vectors.results import Ranking
@@ -65,7 +65,7 @@ class VectorSearch:
         """Whether all rounds have begun."""
         return self._position >= self._end
 
-    def next_round(self, rows: Store | RowHistory) -> SearchRound | None:
+    def next_round(self, rows: StoreRows | RowHistory) -> SearchRound | None:
         """Take one step. Each round must be given to `end_round`. `rows` are what the search should see."""
         self._budget = STEP_BYTES
         before = RowsBefore(self._position, self._position)
@@ -126,7 +126,7 @@ class VectorSearch:
         for key in found:
             del block.stale[key]
 
-    def _extend(self, block: VectorBlock, rows: Store | RowHistory, end: bytes) -> dict[bytes, bytes]:
+    def _extend(self, block: VectorBlock, rows: StoreRows | RowHistory, end: bytes) -> dict[bytes, bytes]:
         """Load rows behind the block's range, and return them."""
         found: dict[bytes, bytes] = {}
         if block.high < end and (room := block.room) > 0:

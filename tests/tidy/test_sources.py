@@ -1,11 +1,11 @@
-"""Modules and public names have docstrings, and scripts are executable."""
+"""Modules and the public interface have docstrings, and scripts are executable."""
 
 from __future__ import annotations
 
 import ast
 from pathlib import Path
 
-from tests.support.sources import PACKAGES, ROOT, python_files, repository_files, tree
+from tests.support.sources import ROOT, python_files, repository_files, tree
 
 
 def test_every_module_says_what_it_is_for() -> None:
@@ -13,10 +13,12 @@ def test_every_module_says_what_it_is_for() -> None:
     assert not silent
 
 
-def test_every_public_function_and_class_is_explained() -> None:
+def test_every_function_and_class_of_a_public_module_is_explained() -> None:
+    """Elsewhere a name may say enough, and a docstring that repeats it is deleted."""
     silent = [
         f"{path}:{node.lineno} {node.name}"
-        for path in python_files(*PACKAGES)
+        for path in python_files("trizone")
+        if path.count("/") == 1
         for node in tree(path).body
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)
         and not node.name.startswith("_")

@@ -27,7 +27,7 @@ class HostConnection:
         self._http = HttpClient(str(endpoint), trusted)
 
     async def send(self, uuid: str, method: str, body: bytes, *, signed: bool = True) -> bytes:
-        """For `remote_host`. Raises ApiError."""
+        """For `RemoteHost`. Raises ApiError."""
         path = f"{HOST_PATH}{uuid}/{method}"
         headers = signed_headers(self._http.authority, path, self.environment, "PUT", body) if signed else {}
         try:

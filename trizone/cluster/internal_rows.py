@@ -11,7 +11,7 @@ from trizone.cluster.clients.catalog import CatalogClient
 from trizone.cluster.failures import error_of
 from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
-from trizone.cluster.requests.executor import Executor
+from trizone.cluster.requests.executor import CallRunner
 from trizone.cluster.requests.writes import atomic_writes
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
@@ -35,7 +35,7 @@ class RowContext(Protocol):
         """The region's catalog."""
 
     @property
-    def executor(self) -> Executor:
+    def executor(self) -> CallRunner:
         """Sends calls to partitions."""
 
     @property

@@ -47,7 +47,8 @@ def _plan(handler: _Handler, body: Body, context: RequestContext) -> Plan:
 
 
 def _is_under_policies(context: RequestContext) -> bool:
-    return context.settings is not None and context.settings.auth == "enforce" and not context.caller.account.admin
+    account = context.caller.account if context.caller else None
+    return context.settings is not None and context.settings.auth == "enforce" and not (account and account.admin)
 
 
 async def _create(body: Body, context: RequestContext) -> Body:

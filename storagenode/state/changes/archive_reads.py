@@ -13,13 +13,13 @@ from trizone.dynamo.change import Change
 from trizone.dynamo.checksum import crc32
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS = 512
 SLICE_BYTES: Final = 128 << 10
 
 
-def item_slice(store: Store, start: bytes) -> storage_pb2.ArchiveRows:
+def item_slice(store: StoreRows, start: bytes) -> storage_pb2.ArchiveRows:
     """The next items from a row key on."""
     rows, size, more = [], 0, False
     with closing(store.scan(start, b"")) as found:
@@ -33,7 +33,7 @@ def item_slice(store: Store, start: bytes) -> storage_pb2.ArchiveRows:
     return storage_pb2.ArchiveRows(rows=data, crc=crc32(data), more=more, last_key=rows[-1][0] if rows else b"")
 
 
-def change_slice(store: Store, after: int) -> storage_pb2.ArchiveRows:
+def change_slice(store: StoreRows, after: int) -> storage_pb2.ArchiveRows:
     """The next changes above a log position."""
     found = read_changes(store, after)
     changes = (change for _, change in found.rows if isinstance(change, Change))
@@ -46,7 +46,7 @@ def change_slice(store: Store, after: int) -> storage_pb2.ArchiveRows:
     return reply
 
 
-def continues(store: Store, cursor: storage_pb2.ArchiveRead, kept_after: int) -> bool:
+def continues(store: StoreRows, cursor: storage_pb2.ArchiveRead, kept_after: int) -> bool:
     """Whether the cursor's last change is also this log's last one up to that position.
 
     A change row has its write's time, so two copies of a cluster agree on it only if their logs agree up to it. The
@@ -57,7 +57,7 @@ def continues(store: Store, cursor: storage_pb2.ArchiveRead, kept_after: int) ->
     return not (cursor.mark and has_change(store, max(cursor.mark, kept_after), cursor.after))
 
 
-def _mark_crc(store: Store, position: int) -> int:
+def _mark_crc(store: StoreRows, position: int) -> int:
     """Of the first change row at a position; 0 only if there is none."""
     with closing(store.rows(layout.change_key(position), layout.change_key(position + 1))) as rows:
         return next((crc32(row) or 1 for _, row in rows), 0)

@@ -21,7 +21,7 @@ from trizone.storagenode.state.changes import stream_ranges
 from trizone.storagenode.state.changes.stream_ranges import StreamRanges, load_ranges
 from trizone.storagenode.state.commands.indexes import ReadCommand, TouchCommand
 from trizone.storagenode.state.lineage import Lineage, load_lineage
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 INDEX: Final = "index"
 REGION: Final = "region"
@@ -243,7 +243,7 @@ class ChangeReaders:
         return replace(self, fills={**self.fills, command.index: fill})
 
 
-def load_readers(store: Store, table: Table | None) -> ChangeReaders:
+def load_readers(store: StoreRows, table: Table | None) -> ChangeReaders:
     """The applied state's readers; `table` is the schema."""
     streams, span = load_ranges(store), ChangeSpan.of(load_lineage(store))
     if table is None or not (table_readers(table) or streams or any(span)):

@@ -23,7 +23,7 @@ from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.commands.indexes import encode_touch
 from trizone.storagenode.state.commands.regions import Tombstone
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS: Final = 128
 SLICE_BYTES: Final = 512 << 10
@@ -51,7 +51,7 @@ class Slice(NamedTuple):
     more: bool
 
 
-def rows_for(store: Store, table: Table, number: int, changes: ChangeSlice) -> Slice:
+def rows_for(store: StoreRows, table: Table, number: int, changes: ChangeSlice) -> Slice:
     """A slice's local changes and backfilled items for the region with this number. Raises CorruptItem."""
     found: list[Row] = []
     size = last = 0
@@ -72,7 +72,7 @@ def _is_own(stored: bytes) -> bool:
     return codec.header_of(stored).origin == OWN
 
 
-def _touched(store: Store, table: Table, number: int, touch: Touch, position: int) -> Iterator[Row]:
+def _touched(store: StoreRows, table: Table, number: int, touch: Touch, position: int) -> Iterator[Row]:
     """The current state of a backfill entry's items, whichever region wrote them."""
     if touch.index_table != region_fill(number):
         return
@@ -96,7 +96,7 @@ def _wire_row(table: Table, key: bytes, stored: bytes, position: int) -> Row:
     )
 
 
-def next_fill(store: Store, number: int, through: bytes) -> bytes:
+def next_fill(store: StoreRows, number: int, through: bytes) -> bytes:
     """A region's next backfill entry after `through`: items first, then tombstones."""
     keys: list[bytes] = []
     size, last, done = 0, through, True
@@ -118,7 +118,7 @@ def is_filled(readers: ChangeReaders, number: int, taken: int) -> bool:
     return fill is not None and fill.done and taken >= fill.position
 
 
-def state_of(store: Store, readers: ChangeReaders, number: int, taken: int = 0) -> storage_pb2.RegionReply:
+def state_of(store: StoreRows, readers: ChangeReaders, number: int, taken: int = 0) -> storage_pb2.RegionReply:
     """The progress of a region that has acknowledged this position. Raises CorruptItem."""
     applied, cursor = store.applied(), max(taken, readers.positions.get(region_reader(number), 0))
     reply = storage_pb2.RegionReply(
@@ -154,12 +154,12 @@ def state_of(store: Store, readers: ChangeReaders, number: int, taken: int = 0) 
     return reply
 
 
-def _has_tombstones(store: Store) -> bool:
+def _has_tombstones(store: StoreRows) -> bool:
     with closing(store.rows(layout.TOMBSTONE, layout.prefix_end(layout.TOMBSTONE))) as rows:
         return next(rows, None) is not None
 
 
-def oldest_change_ms(store: Store, after: int) -> int:
+def oldest_change_ms(store: StoreRows, after: int) -> int:
     """When the first change above a position was made, or taken, milliseconds since the epoch; 0: there is none. Raises
     CorruptItem."""
     with closing(store.rows(layout.change_key(after + 1), layout.prefix_end(layout.CHANGE))) as rows:
@@ -171,7 +171,7 @@ def oldest_change_ms(store: Store, after: int) -> int:
 
 
 def old_tombstones(
-    store: Store, through: bytes, stamp: int, numbers: frozenset[int] | None
+    store: StoreRows, through: bytes, stamp: int, numbers: frozenset[int] | None
 ) -> tuple[list[Tombstone], bytes]:
     """Scan the tombstones after a store key for those up to a stamp.
 
@@ -194,7 +194,7 @@ def old_tombstones(
 # --- comparing ---
 
 
-def digest_of(store: Store, table: Table, request: storage_pb2.Digest) -> storage_pb2.DigestReply:
+def digest_of(store: StoreRows, table: Table, request: storage_pb2.Digest) -> storage_pb2.DigestReply:
     """The sum of the hashes of the next items of a range. Raises CorruptItem."""
     total = items = 0
     after = b""
@@ -221,7 +221,7 @@ def _hash_of(table: Table, key: bytes, stored: bytes) -> int:
     return int.from_bytes(digest.digest(), "big")
 
 
-def range_of(store: Store, table: Table, request: storage_pb2.ReadRange, now_ms: int) -> storage_pb2.RangeReply:
+def range_of(store: StoreRows, table: Table, request: storage_pb2.ReadRange, now_ms: int) -> storage_pb2.RangeReply:
     """The next items, or tombstones, of a range. Raises CorruptItem."""
     prefix = layout.TOMBSTONE if request.tombstones else layout.ITEM
     start = next_key(request.after) if request.after else request.low

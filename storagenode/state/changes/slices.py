@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from trizone.dynamo.change import ChangeRow, Touch, decode_change
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ITEMS: Final = 128
 """Changed or backfilled items in one slice: about 5 ms."""
@@ -23,7 +23,7 @@ class ChangeSlice(NamedTuple):
     more: bool
 
 
-def read_changes(store: Store, after: int) -> ChangeSlice:
+def read_changes(store: StoreRows, after: int) -> ChangeSlice:
     """The next slice above a position. The rows of one position stay together. Raises CorruptItem."""
     found: list[tuple[int, ChangeRow]] = []
     items = size = 0
@@ -39,7 +39,7 @@ def read_changes(store: Store, after: int) -> ChangeSlice:
     return ChangeSlice(found, items, store.applied().position, False)
 
 
-def has_change(store: Store, after: int, to: int) -> bool:
+def has_change(store: StoreRows, after: int, to: int) -> bool:
     """Whether there is a change row above one position and up to another."""
     with closing(store.rows(layout.change_key(after + 1), layout.change_key(to + 1))) as rows:
         return next(rows, None) is not None

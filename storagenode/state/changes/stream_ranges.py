@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from trizone.dynamo.table import KINESIS_LABEL, Table
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 STREAM: Final = b"stream "
 """The prefix that, with a stream's label, names its row and its reader in READ entries."""
@@ -76,7 +76,7 @@ def trimmed(ranges: StreamRanges, positions: Mapping[bytes, int], batch: WriteBa
     return _written(ranges, changed, batch)
 
 
-def load_ranges(store: Store) -> StreamRanges:
+def load_ranges(store: StoreRows) -> StreamRanges:
     """Load the stream ranges from the store."""
     low, high = layout.meta_key(STREAM), layout.meta_key(STREAM[:-1] + bytes((STREAM[-1] + 1,)))
     with closing(store.rows(low, high)) as rows:

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 SHARDS: Final = 50
 FIRST: Final = 0
@@ -68,7 +68,7 @@ def decode_shards(payload: bytes) -> ShardsCommand:
     return ShardsCommand(payload[_HEAD.size : at].decode(), opened, parent, expired)
 
 
-def apply(command: ShardsCommand, position: int, ranges: StreamRanges, store: Store, batch: WriteBatch) -> None:
+def apply(command: ShardsCommand, position: int, ranges: StreamRanges, store: StoreRows, batch: WriteBatch) -> None:
     """Apply the entry at `position`. It opens nothing if the stream has ended or the parent is closed already."""
     label = command.label
     known = ranges.get(label)
@@ -95,7 +95,7 @@ def opened_in(batch: WriteBatch, label: str) -> int:
     return FIRST if value is None else int(_SHARD.unpack(value)[0])
 
 
-def remove_all(label: str, store: Store, batch: WriteBatch) -> None:
+def remove_all(label: str, store: StoreRows, batch: WriteBatch) -> None:
     """Remove the rows of a stream that is gone."""
     if opened_in(batch, label) or newest_shard(store, label):
         stored = [_name(label, shard) for shard, _, _ in _rows(store, label, FIRST, None)]
@@ -103,13 +103,13 @@ def remove_all(label: str, store: Store, batch: WriteBatch) -> None:
         batch.meta.update(dict.fromkeys((*stored, *pending, _newest_name(label))))
 
 
-def newest_shard(store: Store, label: str) -> int:
+def newest_shard(store: StoreRows, label: str) -> int:
     """The shard that is open, or was when the stream ended."""
     value = store.meta(_newest_name(label))
     return FIRST if value is None else int(_SHARD.unpack(value)[0])
 
 
-def shards_from(store: Store, label: str, known: StreamRange, start: int, limit: int) -> list[Shard]:
+def shards_from(store: StoreRows, label: str, known: StreamRange, start: int, limit: int) -> list[Shard]:
     """Up to `limit` shards that opened at `start` or later, oldest first."""
     if newest_shard(store, label) == FIRST:
         return [Shard(FIRST, FIRST, known.first, known.end)] if start == FIRST else []
@@ -118,12 +118,12 @@ def shards_from(store: Store, label: str, known: StreamRange, start: int, limit:
     return [Shard(*row, end) for row, end in zip(rows[:limit], ends, strict=False)]
 
 
-def find_shard(store: Store, label: str, known: StreamRange, shard: int) -> Shard | None:
+def find_shard(store: StoreRows, label: str, known: StreamRange, shard: int) -> Shard | None:
     """The shard, unless it has expired or never existed."""
     return next((found for found in shards_from(store, label, known, shard, 1) if found.shard == shard), None)
 
 
-def _rows(store: Store, label: str, start: int, limit: int | None) -> list[tuple[int, int, int]]:
+def _rows(store: StoreRows, label: str, start: int, limit: int | None) -> list[tuple[int, int, int]]:
     low, high = layout.meta_key(_name(label, start)), layout.meta_key(_name(label, _LAST))
     with closing(store.rows(low, high)) as rows:
         found = [(key, _ROW.unpack(value)) for key, value in islice(rows, limit)]

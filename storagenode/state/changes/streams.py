@@ -21,7 +21,7 @@ from trizone.dynamo.values import dump, load
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 SLICE_ROWS: Final = 64
 """Change rows read in one go: a few milliseconds."""
@@ -32,7 +32,9 @@ _NEW: Final = ("NEW_IMAGE", "NEW_AND_OLD_IMAGES")
 Record = storage_pb2.StreamRecord
 
 
-def begin(store: Store, request: storage_pb2.ReadStream, table: Table, ranges: StreamRanges) -> storage_pb2.StreamReply:
+def begin(
+    store: StoreRows, request: storage_pb2.ReadStream, table: Table, ranges: StreamRanges
+) -> storage_pb2.StreamReply:
     """The shard's bounds and where reading begins, or the list of shards. Raises CorruptItem."""
     applied = store.applied().position
     known = ranges.get(request.label)
@@ -62,7 +64,7 @@ def begin(store: Store, request: storage_pb2.ReadStream, table: Table, ranges: S
 
 
 def read_slice(
-    store: Store,
+    store: StoreRows,
     request: storage_pb2.ReadStream,
     table: Table,
     ranges: StreamRanges,
@@ -97,7 +99,7 @@ def read_slice(
     return True
 
 
-def place_of_time(store: Store, low: int, high: int, time_ms: int) -> int:
+def place_of_time(store: StoreRows, low: int, high: int, time_ms: int) -> int:
     """The first position from `low` that is past all changes made before `time_ms`; at most `high`.
 
     This is a binary search, since stamps rise with positions. If any change precedes the result, one is directly before
@@ -113,7 +115,7 @@ def place_of_time(store: Store, low: int, high: int, time_ms: int) -> int:
     return low
 
 
-def trimmed_before(store: Store, known: StreamRange, time_ms: int, *, keep: bool = False) -> int:
+def trimmed_before(store: StoreRows, known: StreamRange, time_ms: int, *, keep: bool = False) -> int:
     """The trim position that removes records written before `time_ms`; 0 if there are none.
 
     With `keep`, a stream that has ended stays known without records. Raises CorruptItem.
@@ -125,7 +127,7 @@ def trimmed_before(store: Store, known: StreamRange, time_ms: int, *, keep: bool
     return place - 1 if place > low else 0
 
 
-def has_changes(store: Store, low: int, high: int) -> bool:
+def has_changes(store: StoreRows, low: int, high: int) -> bool:
     """Whether a change stands at `low` or above, and below `high`. Raises CorruptItem."""
     return low < high and _first_change(store, low, high) is not None
 
@@ -135,7 +137,7 @@ def stream_of(table: Table, label: str) -> TableStream | None:
     return next((stream for stream in table.stored_streams if stream.label == label), None)
 
 
-def _first_change(store: Store, low: int, high: int) -> tuple[int, int] | None:
+def _first_change(store: StoreRows, low: int, high: int) -> tuple[int, int] | None:
     """Position and time, in milliseconds, of the first change in this range."""
     with closing(store.rows(layout.change_key(low), layout.change_key(high))) as rows:
         for key, row in rows:

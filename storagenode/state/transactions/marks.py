@@ -15,7 +15,7 @@ from trizone.storagenode.state.commands.transactions import Mark, OnCommit
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.writes.evaluation import Changed, Outcome
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import StoreBroken, StoreRows, WriteBatch
 
 _ROW = struct.Struct("<16s16sQBII")
 
@@ -51,7 +51,7 @@ def decode_mark(value: bytes) -> Mark:
 class Marks:
     """A partition's applied marks, overlaid on the leader with those in flight."""
 
-    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
+    def __init__(self, store: StoreRows, in_flight: InFlightMaps) -> None:
         """Load the applied ones. Raises StoreBroken."""
         self.applied: dict[bytes, Mark] = {}
         self._in_flight: InFlight[bytes, Mark | None] = in_flight.new_map()

@@ -21,7 +21,7 @@ from trizone.storagenode.state.commands.writes import WritesCommand
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.state.writes.decisions import Answer
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import StoreBroken, StoreRows, WriteBatch
 
 REMEMBERED_MS: Final = 600_000
 """ClientRequestToken's 10 minutes."""
@@ -58,7 +58,7 @@ def decode_token(value: bytes) -> TokenRow:
 class Tokens:
     """The tokens of a partition as its leader sees them: applied, or in flight."""
 
-    def __init__(self, store: Store, in_flight: InFlightMaps) -> None:
+    def __init__(self, store: StoreRows, in_flight: InFlightMaps) -> None:
         self._store = store
         self._in_flight: InFlight[bytes, TokenRow] = in_flight.new_map()
 
@@ -99,7 +99,7 @@ class _Age(msgspec.Struct, frozen=True):
 class TokenUpdates:
     """Accumulates the changes to tokens during apply. The result does not depend on how entries are batched."""
 
-    def __init__(self, store: Store, batch: WriteBatch) -> None:
+    def __init__(self, store: StoreRows, batch: WriteBatch) -> None:
         self._store = store
         self._rows = batch.rows
         self._old: deque[_Age] = deque()  # the next ones in the store

@@ -19,13 +19,13 @@ from trizone.storagenode.state.writes.decisions import Answer, Repeat, Result
 from trizone.storagenode.state.writes.operation_ids import OperationIds, is_tagged, tagged
 from trizone.storagenode.state.writes.results import result_at
 from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 
 class Deduplication:
     """The operations that a partition remembers."""
 
-    def __init__(self, store: Store, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
+    def __init__(self, store: StoreRows, in_flight: InFlightMaps, parent: Deduplication | None = None) -> None:
         """A new child copies its `parent`: reading millions of ids from the store would take seconds."""
         self._store = store
         self.in_flight: InFlight[int, Result | WritesCommand | PreparesCommand] = in_flight.new_map()

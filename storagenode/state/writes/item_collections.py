@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.store import StoreRows
 
 ITEM_COLLECTION_BYTES_MAX = 10 << 30
 """DynamoDB's limit for the items of one partition key and their entries in local indexes."""
@@ -13,7 +13,7 @@ ITEM_COLLECTION_BYTES_MAX = 10 << 30
 class ItemCollections:
     """The overlay of sizes over the store's. Only tables with local indexes have item collections."""
 
-    def __init__(self, store: Store, in_flight: InFlightMaps, bytes_max: int) -> None:
+    def __init__(self, store: StoreRows, in_flight: InFlightMaps, bytes_max: int) -> None:
         self._store = store
         self._bytes_max = bytes_max
         self._in_flight: InFlight[bytes, int] = in_flight.new_map()

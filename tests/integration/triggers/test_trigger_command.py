@@ -29,7 +29,7 @@ from trizone.__main__ import main
 from trizone.client import connect
 from trizone.client.mapping_host import HostConnection
 from trizone.client.target import parse_endpoint
-from trizone.cluster.consumer.remote import remote_host
+from trizone.cluster.consumer.remote import RemoteHost
 
 APP = """import os, time
 def handler(event, context):
@@ -164,7 +164,7 @@ async def test_long_polls_hold_up_no_client_and_end_when_the_router_stops(trizon
     create(trizone_client, "others")
     uuid = trizone_cluster.triggers.add("orders", print)
     with closing(HostConnection(parse_endpoint(trizone_cluster.endpoint), {})) as hosts:
-        host = remote_host(partial(hosts.send, uuid))
+        host = RemoteHost(partial(hosts.send, uuid))
         mapping, shard = await host.mapping(None), (await host.shards()).shards[0]
         polls = [host.mapping(mapping), *(host.wait(shard.id, shard.head, 10) for _ in range(300))]
         polling = [asyncio.ensure_future(each) for each in polls]

@@ -17,7 +17,7 @@ from trizone.client.router_client import RouterClient
 from trizone.cluster.consumer.backlog import first_waiting
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import Host, Sink
-from trizone.cluster.consumer.remote import remote_host
+from trizone.cluster.consumer.remote import RemoteHost
 from trizone.cluster.runtime import tasks
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.dynamo.errors import ApiError
@@ -219,7 +219,7 @@ class Follower:
                 self._display.dropped(*msgspec.json.decode(body, type=tuple[Failure]))
             return answer
 
-        return remote_host(send)
+        return RemoteHost(send)
 
 
 async def _ask(request: Callable[..., T], *arguments: Any, **options: Any) -> T:

@@ -65,10 +65,10 @@ class StreamConsumer:
 
     def counts(self) -> dict[str, int]:
         """`handled`, `dropped`, `failures` and `failed_calls`, summed over all its terms."""
-        return {
-            name: self._earlier_counts.get(name, 0) + (getattr(self._last_term, name) if self._last_term else 0)
-            for name in ("handled", "dropped", "failures", "failed_calls")
-        }
+        term = self._last_term
+        latest = (term.handled, term.dropped, term.failures, term.failed_calls) if term else (0, 0, 0, 0)
+        names = ("handled", "dropped", "failures", "failed_calls")
+        return {name: self._earlier_counts.get(name, 0) + count for name, count in zip(names, latest, strict=True)}
 
     async def _serve_each_version(self) -> None:
         while self.mapping is not None:

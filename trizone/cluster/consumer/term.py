@@ -118,15 +118,15 @@ class Term:
 
     async def with_retries(self, request: Callable[[], Awaitable[T]]) -> T:
         """The host's answer, however many tries that takes."""
-        backoff = Backoff(PAUSE_MIN_S, REFUSED_PAUSE_MAX_S)
+        outage, refusal = Backoff(PAUSE_MIN_S, PAUSE_MAX_S), Backoff(PAUSE_MIN_S, REFUSED_PAUSE_MAX_S)
         try:
             while True:
                 try:
                     return await request()
                 except ApiError as error:
-                    if backoff.retries:  # a changed table or a split fails one request
+                    if outage.retries or refusal.retries:  # a changed table or a split fails one request
                         self.report(request, error.message, READ_FAILED)
-                    await asyncio.sleep(min(backoff.next(), PAUSE_MAX_S) if error.status >= 500 else backoff.next())
+                    await asyncio.sleep((outage if error.status >= 500 else refusal).next())
         finally:
             self.report(request, "")
 

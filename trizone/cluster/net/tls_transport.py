@@ -23,7 +23,7 @@ READ_AHEAD_BYTES: Final = 2 * RECEIVE_BYTES
 DELIVERY_CHECK_S: Final = 0.02
 
 
-class PacedTlsTransport:
+class PacedTlsTransport(asyncio.Transport):
     """Keeps what is written until the transport wants more. Its protocol must call `feed` from `resume_writing`."""
 
     def __init__(self, transport: asyncio.Transport) -> None:
@@ -34,17 +34,26 @@ class PacedTlsTransport:
         transport.set_read_buffer_limits(RECEIVE_BYTES // 2)  # type: ignore[attr-defined]
         transport.set_write_buffer_limits(PART_BYTES)
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._transport, name)
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        return self._transport.get_extra_info(name, default)
 
-    def write(self, data: bytes) -> None:
+    def pause_reading(self) -> None:
+        self._transport.pause_reading()
+
+    def resume_reading(self) -> None:
+        self._transport.resume_reading()
+
+    def abort(self) -> None:
+        self._transport.abort()
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send `data` after what was written before."""
         if self._parts or len(data) > PART_BYTES:
             self.writelines((data,))
         else:
             self._transport.write(data)
 
-    def writelines(self, parts: Iterable[bytes]) -> None:
+    def writelines(self, parts: Iterable[bytes | bytearray | memoryview]) -> None:
         """Send each of them."""
         for part in parts:
             self._parts.append(memoryview(part))

@@ -86,6 +86,21 @@ class CatalogView(Protocol):
         ...
 
 
+class CallRunner(Protocol):
+    """The part of an `Executor` that a request's plan uses."""
+
+    clients: ClientDeadlines
+
+    @property
+    def topology(self) -> Topology: ...
+
+    def submit(self, call: Call, done: Done) -> None: ...
+
+    async def call(self, call: Call) -> storage_pb2.Reply: ...
+
+    async def call_all(self, calls: Sequence[Call]) -> list[storage_pb2.Reply | ApiError]: ...
+
+
 class Executor:
     """Routes calls and retries them until their deadline.
 

@@ -16,7 +16,7 @@ from trizone.dynamo.triggers.mappings import UNLIMITED, EventSourceMapping
 PAUSE_MIN_S: Final = 0.05
 PAUSE_MAX_S: Final = 5.0
 _BACKOFF: Final = Backoff(PAUSE_MIN_S, PAUSE_MAX_S)
-"""The pause before a batch is sent again doubles up to this."""
+"""The pauses before a batch is sent again."""
 ERROR_LENGTH_MAX: Final = 1_000
 
 

@@ -15,7 +15,7 @@ from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.consumer import lease, term
 from trizone.cluster.consumer.consumer import StreamConsumer
 from trizone.cluster.consumer.ports import InjectedFaults, Listing, ShardRecords
-from trizone.cluster.consumer.remote import answer, remote_host
+from trizone.cluster.consumer.remote import RemoteHost, answer
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.triggers.batches import Raised, Record, Returned
 from trizone.dynamo.triggers.cursor import ShardInfo
@@ -49,7 +49,7 @@ class World:
                 raise unavailable("cut off")
             return await answer(self, method, body)
 
-        consumer = StreamConsumer(remote_host(send), self, CLOCK, lambda: f"owner {next(OWNERS)}")
+        consumer = StreamConsumer(RemoteHost(send), self, CLOCK, lambda: f"owner {next(OWNERS)}")
         return consumer, asyncio.ensure_future(consumer.run())
 
     def batches(self):
