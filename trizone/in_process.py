@@ -44,6 +44,7 @@ from trizone.faults import Faults
 from trizone.launcher.advancing import advance_clock
 from trizone.launcher.services import KEY_SETTINGS, Services
 from trizone.local import own_clusters
+from trizone.local.progress import print_progress_to_stderr
 from trizone.local.temporary import temporary_folder
 
 if TYPE_CHECKING:
@@ -311,7 +312,7 @@ class Cluster:
 
         with contextlib.closing(self._router_client()) as client:
             try:
-                load_seed(client, self._seed)
+                load_seed(client, self._seed, print_progress_to_stderr)
             except CommandError as error:
                 raise ValueError(str(error)) from None
 

@@ -105,17 +105,17 @@ def _options(arguments: argparse.Namespace, region: str) -> ServerOptions:
 
 def _prepare(arguments: argparse.Namespace, clusters: Iterator[int], client: RouterClient) -> None:
     """Deploy the stack and load the seed. Only the first cluster's progress is printed."""
-    from trizone.local.progress import warn
+    from trizone.local.progress import ignore_progress, print_progress_to_stderr, warn
 
-    report = (lambda _: None) if next(clusters) else warn
+    is_first = not next(clusters)
     if arguments.stack:
         from trizone.cli.stacks.actions import deploy_at_start
 
-        deploy_at_start(client, arguments, report)
+        deploy_at_start(client, arguments, warn if is_first else lambda _: None)
     if arguments.seed:
         from trizone.loading.seeding import load_seed
 
-        load_seed(client, arguments.seed, report)
+        load_seed(client, arguments.seed, print_progress_to_stderr if is_first else ignore_progress)
 
 
 def _reset(arguments: argparse.Namespace) -> int:

@@ -10,13 +10,7 @@ from pathlib import Path
 
 from trizone.cluster.configuration import PARENT_VARIABLE
 from trizone.cluster.system.files import sync_directory
-
-DONE_FILE = "seeded"
-"""In the data directory, once a seed is completely loaded."""
-BEGUN_FILE = "seeding.json"
-"""What a seed that has not ended has done, by which the next start undoes it."""
-SERVED_FILE = "seeding-served.json"
-"""That file's name after a start without a seed: clients may have written to its tables, so none is deleted."""
+from trizone.loading.seed_files import BEGUN_FILE, DONE_FILE, SERVED_FILE
 
 
 class EndpointGate:
@@ -26,29 +20,29 @@ class EndpointGate:
         self.descriptor, self._writing = os.pipe()
 
     def open(self) -> None:
-        """Also for routers that start later. Call it once."""
+        """Let the routers serve, also those that start later. Call it once."""
         os.close(self._writing)
 
 
 def is_due(seed: Path | None, data: Path) -> bool:
-    """Whether this start has to load `seed`."""
+    """Return whether this start has to load `seed`."""
     return seed is not None and not os.path.exists(data / DONE_FILE)
 
 
 def note_serving(data: Path) -> None:
-    """Call it before a start that loads no seed."""
+    """Record that clients may change the tables of an unfinished seed. Call it before a start that loads no seed."""
     if os.path.exists(data / BEGUN_FILE):
         (data / BEGUN_FILE).replace(data / SERVED_FILE)
         sync_directory(data)
 
 
 async def load(seed: Path, data: Path, endpoint: str, environment: Mapping[str, str], *, append: bool) -> bool:
-    """Whether the seed was loaded. The loader explains a failure on standard error."""
+    """Load the seed in a child process, and return whether that succeeded. The child explains a failure."""
     return await _run("table_loading", [str(seed), str(data), endpoint, "append" if append else ""], environment)
 
 
 async def deploy(stack: Sequence[str], data: Path, endpoint: str, environment: Mapping[str, str]) -> bool:
-    """As `load`, for a template's path and options."""
+    """Do as `load`, for a template's path and options."""
     return await _run("stacks", [endpoint, str(data), *stack], environment)
 
 

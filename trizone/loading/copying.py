@@ -1,9 +1,8 @@
-"""`trizone table copy`."""
+"""Copies tables, with their schemas, from another DynamoDB endpoint."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from trizone.client.endpoint_client import EndpointError
@@ -11,38 +10,64 @@ from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.loading.copy_source import CopySource
-from trizone.loading.loading import HasItemsError, check_key_types, existing_schema, load_table
-from trizone.loading.schema import Schema, schema_of
-from trizone.local.progress import clear_progress, replace_line, warn
+from trizone.loading.loading import (
+    ROUND_WRITES,
+    BatchedWrite,
+    HasItemsError,
+    check_key_types,
+    existing_schema,
+    write_items,
+)
+from trizone.loading.schema import Schema, create_table, schema_of
+from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.local.terminal import counted, printable
+from trizone.router.jobs.bulk_writes import put_of
 
 
-class _Copy(NamedTuple):
+class CopyOptions(NamedTuple):
+    """No `tables` stands for all of the source's. `name` renames the copy of a single table."""
+
+    tables: Sequence[str] = ()
+    name: str | None = None
+    append: bool = False
+
+
+class _TablePlan(NamedTuple):
     original: str
     name: str
     schema: Schema
-    expected: int
+    expected_items: int
 
 
 def copy_tables(
-    source: CopySource, client: RouterClient, tables: Sequence[str], name: str | None, append: bool
-) -> None:
-    """Copy these tables or all. Each is checked before the first is written. Raises CommandError and ApiError."""
-    if name and len(tables) != 1:
+    source: CopySource, client: RouterClient, options: CopyOptions, on_progress: ProgressCallback
+) -> dict[str, int]:
+    """Check all tables, copy them, and return the number of items by copy. Raises CommandError and ApiError."""
+    if options.name and len(options.tables) != 1:
         raise CommandError("--name needs exactly one TABLE.")
-    with closing(source):
-        originals, copies = list(dict.fromkeys(tables)) or source.names(), []
-        if not originals:
-            raise CommandError(f"{source.endpoint} has no tables{_whose(source)}", code=1)
+    if not (originals := list(dict.fromkeys(options.tables)) or source.names()):
+        raise CommandError(f"{source.endpoint} has no tables{_whose(source)}", code=1)
+    plans, copied = list[_TablePlan](), dict[str, int]()
+    try:
+        for number, original in enumerate(originals, 1):
+            on_progress(ProgressEvent("status", f"Checking table {number} of {len(originals)}"))
+            plans.append(_plan(source, client, original, options, on_progress))
+    finally:
+        on_progress(NO_STATUS)
+    if source.read_units:
+        rate = counted(source.read_units, "read unit")
+        on_progress(ProgressEvent("warning", f"The copy takes up to {rate} a second; --read-units changes that."))
+    for plan in plans:
         try:
-            for number, original in enumerate(originals, 1):
-                replace_line(f"Checking table {number} of {len(originals)}")
-                copies.append(_planned(source, client, original, name or original, append))
-        finally:
-            clear_progress()
-        if source.read_units:
-            warn(f"The copy takes up to {counted(source.read_units, 'read unit')} a second; --read-units changes that.")
-        _copy_all(source, client, copies, append)
+            copied[plan.name] = _copy_table(source, client, plan, options, on_progress)
+        except BaseException:
+            stopped = f"The copy stopped at {plan.name}, after {len(copied)} of {counted(len(plans), 'table')}."
+            advice = "The source is unchanged; repeat the command with --append to complete the copy."
+            on_progress(ProgressEvent("warning", f"{stopped} {advice}"))
+            raise
+        items = counted(copied[plan.name], "item")
+        on_progress(ProgressEvent("step", f"Copied {items} into {plan.name} ({len(copied)} of {len(plans)})."))
+    return copied
 
 
 def _whose(source: CopySource) -> str:
@@ -53,7 +78,11 @@ def _whose(source: CopySource) -> str:
     )
 
 
-def _planned(source: CopySource, client: RouterClient, original: str, name: str, append: bool) -> _Copy:
+def _plan(
+    source: CopySource, client: RouterClient, original: str, options: CopyOptions, on_progress: ProgressCallback
+) -> _TablePlan:
+    """Read a table's schema from the source, and check that its copy may be written."""
+    name = options.name or original
     try:
         described = source.describe(original)
     except EndpointError as error:
@@ -61,21 +90,23 @@ def _planned(source: CopySource, client: RouterClient, original: str, name: str,
             raise
         raise CommandError(printable(f"{source.endpoint} has no table {original}{_whose(source)}"), code=1) from None
     _check_is_other(client, original, described["Table"])
-    expected = described["Table"].get("ItemCount") or 0
     try:
         schema = schema_of(described)
     except (ApiError, ValueError, LookupError, TypeError, AttributeError) as error:
         raise CommandError(printable(f"The schema of {original} at {source.endpoint} is not valid: {error}.")) from None
     try:
-        if existing := existing_schema(client, name, schema, append=append):
-            check_key_types(name, existing, schema)
-            if lacking := sorted(_indexes(schema) - _indexes(existing)):
-                warn(f"The table {name} exists, and does not get these indexes of its source: {', '.join(lacking)}.")
-            if schema.ttl_attribute not in ("", _ttl_attribute(client, name)):
-                warn(f"The table {name} exists, and keeps its own time to live, not {schema.ttl_attribute}.")
+        existing = existing_schema(client, name, schema, append=options.append)
     except HasItemsError:
         raise CommandError(f"The table {name} already has items, so nothing was copied; add --append.") from None
-    return _Copy(original, name, schema, expected)
+    if existing:
+        check_key_types(name, existing, schema)
+        if lacking := ", ".join(sorted(_indexes(schema) - _indexes(existing))):
+            warning = f"The table {name} exists, and does not get these indexes of its source: {lacking}."
+            on_progress(ProgressEvent("warning", warning))
+        if schema.ttl_attribute not in ("", _ttl_attribute(client, name)):
+            warning = f"The table {name} exists, and keeps its own time to live, not {schema.ttl_attribute}."
+            on_progress(ProgressEvent("warning", warning))
+    return _TablePlan(original, name, schema, described["Table"].get("ItemCount") or 0)
 
 
 def _ttl_attribute(client: RouterClient, name: str) -> str:
@@ -87,7 +118,7 @@ def _indexes(schema: Schema) -> set[str]:
 
 
 def _check_is_other(client: RouterClient, name: str, table: dict[str, Any]) -> None:
-    """One server has many addresses, so this asks whether the destination has the very same table."""
+    """Refuse to copy a table onto itself. A server has many addresses, so this compares the tables' identities."""
     try:
         own = client.call("DescribeTable", TableName=name)["Table"]
     except ApiError as error:
@@ -98,15 +129,23 @@ def _check_is_other(client: RouterClient, name: str, table: dict[str, Any]) -> N
         raise CommandError("--from names the cluster that the copy would write to; name another with --endpoint.")
 
 
-def _copy_all(source: CopySource, client: RouterClient, copies: Sequence[_Copy], append: bool) -> None:
-    for done, copy in enumerate(copies):
-        try:
-            items = source.items(copy.original)
-            count = load_table(client, copy.name, copy.schema, items, append=append, expected=copy.expected)
-        except BaseException:
-            warn(
-                f"The copy stopped at {copy.name}, after {done} of {counted(len(copies), 'table')}. "
-                "The source is unchanged; repeat the command with --append to complete the copy."
-            )
-            raise
-        print(f"Copied {counted(count, 'item')} into {copy.name} ({done + 1} of {len(copies)}).", flush=True)
+def _copy_table(
+    source: CopySource, client: RouterClient, plan: _TablePlan, options: CopyOptions, on_progress: ProgressCallback
+) -> int:
+    """Create the table if necessary, put the source's items, and return their number."""
+    # Earlier tables may have taken hours, so the checks are repeated.
+    if existing := existing_schema(client, plan.name, plan.schema, append=options.append):
+        check_key_types(plan.name, existing, plan.schema)
+    else:
+        create_table(client, plan.name, plan.schema)
+    table, count = (existing or plan.schema).table, 0
+
+    def puts() -> Iterator[BatchedWrite]:
+        nonlocal count
+        for count, item in enumerate(source.items(plan.original), 1):
+            if count < ROUND_WRITES or count % ROUND_WRITES == 0:  # a limited copy may read one item a minute
+                on_progress(ProgressEvent("status", f"{count:,} items", count / max(1, plan.expected_items)))
+            yield BatchedWrite(plan.name, put_of(table, item))
+
+    write_items(client, [plan.name], puts(), on_progress)
+    return count

@@ -1,4 +1,4 @@
-"""`trizone table export`."""
+"""Exports a table to a folder, in the layout of a DynamoDB export."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -19,18 +19,30 @@ from trizone.errors import CommandError
 from trizone.formats.export_lines import ExportFormat
 from trizone.formats.manifests import Export, transfer_id
 from trizone.loading.schema import SCHEMA_FILE, describe_fully
-from trizone.local.progress import clear_progress, show_progress
-from trizone.local.terminal import counted, printable
+from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
+from trizone.local.terminal import printable
 from trizone.router.jobs.table_scan import RecordPage
 from trizone.router.transfers.export_writer import ExportState, ExportWriter
 
 
+class ExportResult(NamedTuple):
+    """`folder` is the new export's own, below the folder that was given."""
+
+    table: str
+    items: int
+    folder: Path
+
+
 class _ScanPage(msgspec.Struct, rename="pascal"):
+    """The items stay undecoded, which `DynamoClient.pages` cannot do."""
+
     items: list[msgspec.Raw]
     last_evaluated_key: Any = None
 
 
-def export_table(client: RouterClient, name: str, folder: Path, export_format: ExportFormat) -> None:
+def export_table(
+    client: RouterClient, name: str, folder: Path, export_format: ExportFormat, on_progress: ProgressCallback
+) -> ExportResult:
     """Add an export to the folder. Raises CommandError and ApiError."""
     schema, clock, random = describe_fully(client, name), SystemClock(), SystemRandom()
     table, now = schema["Table"], clock.wall()
@@ -47,23 +59,25 @@ def export_table(client: RouterClient, name: str, folder: Path, export_format: E
     async def write() -> ExportState:
         await store.put(export.key(SCHEMA_FILE), msgspec.json.format(msgspec.json.encode(schema)))
         writer = ExportWriter(export, store, clock, random, save=lambda _: asyncio.sleep(0))
-        return await writer.write(lambda _: _scan(client, name, table["ItemCount"]), ExportState())
+        return await writer.write(lambda _: _scan(client, name, table["ItemCount"], on_progress), ExportState())
 
     try:
         state = asyncio.run(write())
     except ObjectStoreError as error:
         raise CommandError(f"The export cannot be written: {error}.", code=1) from None
     finally:
-        clear_progress()
-    print(printable(f"Exported {counted(state.items, 'item')} of {table['TableName']} to {folder / export.key('')}"))
+        on_progress(NO_STATUS)
+    return ExportResult(table["TableName"], state.items, folder / export.key(""))
 
 
-async def _scan(client: RouterClient, name: str, expected: int) -> AsyncIterator[RecordPage]:
+async def _scan(
+    client: RouterClient, name: str, expected: int, on_progress: ProgressCallback
+) -> AsyncIterator[RecordPage]:
     request, items = {"TableName": name, "ConsistentRead": True}, 0
     while True:
         page = msgspec.json.decode(await asyncio.to_thread(client.send, "Scan", request), type=_ScanPage)
         items += len(page.items)
-        show_progress(items / max(1, expected), items)
+        on_progress(ProgressEvent("status", f"{items:,} items", items / max(1, expected)))
         yield RecordPage(list(map(bytes, page.items)), 0, b"", 0.0)
         if not page.last_evaluated_key:
             return

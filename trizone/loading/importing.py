@@ -1,8 +1,8 @@
-"""`trizone table import`."""
+"""Imports the rows of a file, folder or archive into tables."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import chain, islice, pairwise
 from pathlib import Path
@@ -18,12 +18,12 @@ from trizone.formats.rows import FileRow, Findings, Format
 from trizone.formats.streams import NOT_UTF8
 from trizone.loading.archives import unpacked
 from trizone.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
-from trizone.loading.options import ImportedTable, ImportOptions, ImportResult
+from trizone.loading.options import ImportedTable, ImportOptions, ImportReporter, ImportResult
 from trizone.loading.reading import content_of, file_rows
 from trizone.loading.schema import create_table
 from trizone.loading.sources import FORCED, Source, find_source, natural_order
 from trizone.loading.survey import FileSurvey
-from trizone.local.progress import clear_progress, show_progress, warn
+from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.local.terminal import counted, printable
 from trizone.router.jobs.bulk_writes import put_of
 
@@ -31,46 +31,35 @@ MESSAGE_LENGTH_MAX: Final = 1_000
 
 
 def import_path(
-    client: RouterClient, path: Path, options: ImportOptions, report: Callable[[str], None] = warn
+    client: RouterClient, path: Path, options: ImportOptions, on_progress: ProgressCallback
 ) -> ImportResult:
     """Import the good rows of a file, folder or archive, and report the others. Raises CommandError and ApiError."""
     if options.sort_key and (not options.key or options.key[0] == options.sort_key[0]):
         raise CommandError("--sort-key needs --key, with another attribute.")
-    result = ImportResult(report)
+    reporter = ImportReporter(on_progress)
     try:
-        with unpacked(path, result.warn) as content:
-            result.archive = (str(content), str(path))
-            source = find_source(content, options.name, FORCED.get(options.format or ""), options.schema, result)
+        with unpacked(path, reporter.warn) as content:
+            reporter.archive = (str(content), str(path))
+            source = find_source(content, options.name, FORCED.get(options.format or ""), options.schema, reporter)
             for kind in {kind for _, kind in source.files}:
                 if advice := missing_library(kind):
                     raise CommandError(f"{advice}.")
-            _Import(client, source, options).run()
+            return _Import(client, source, options).run()
     except OSError as error:
         problem = error.strerror or error
         raise CommandError(printable(f"{error.filename or path} cannot be read: {problem}.")) from None
     except CommandError as error:
-        error.args = (str(error).replace(*result.archive),)
+        error.args = (reporter.with_archive_path(str(error)),)
         raise
     finally:
-        clear_progress()
-    return result
-
-
-def summary(table: ImportedTable) -> str:
-    """A sentence for the user."""
-    if not table.files:
-        return f"Created the table {table.name}." if table.created else f"The table {table.name} exists."
-    deletes = f", of which {table.deletes} deleted an item" if table.deletes else ""
-    skipped = f"; skipped {counted(table.bad_rows, 'bad row')}" if table.bad_rows else ""
-    rows, files = counted(table.rows, "row"), counted(table.files, "file")
-    return f"Imported {rows} from {files} into {table.name}{deletes}{skipped}."
+        on_progress(NO_STATUS)
 
 
 class _Import:
     """Reads the files once more after the survey, and writes their rows."""
 
     def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
-        self._client, self._source, self._options, self._result = client, source, options, source.result
+        self._client, self._source, self._options, self._reporter = client, source, options, source.reporter
         self._survey = FileSurvey(client, source, options)
         self._routes = self._survey.targets()
         self._targets = {each.name: each for each in self._routes.values() if each}
@@ -86,7 +75,7 @@ class _Import:
         self._has_bad_rows = False
         self._done, self._total = 0, max(1, sum(path.stat().st_size for path, _ in source.files))
 
-    def run(self) -> None:
+    def run(self) -> ImportResult:
         self._check_columns()
         writes = self._writes()
         first = list(islice(writes, 1))
@@ -95,25 +84,27 @@ class _Import:
         for target in self._targets.values():
             if not target.exists:
                 create_table(self._client, target.name, target.schema)
-        write_items(self._client, list(self._targets), chain(first, writes))
+        write_items(self._client, list(self._targets), chain(first, writes), self._reporter.on_progress)
         for (path, _), (later, _) in pairwise(self._source.files if self._changed and not self._source.counts else ()):
             if natural_order(path) > natural_order(later):
-                self._result.warn(f"{path}: it is applied before {later.name}; to change that, add leading zeros")
+                self._reporter.warn(f"{path}: it is applied before {later.name}; to change that, add leading zeros")
                 break
         for path, member in self._cursors.values():
             if member:
-                self._result.warn(f"{path}: the response has a {member}, so it is incomplete: later pages are missing")
+                self._reporter.warn(
+                    f"{path}: the response has a {member}, so it is incomplete: later pages are missing"
+                )
         for name, counts in self._counts.items():
-            self._result.tables.append(counts)
             items = self._client.call("DescribeTable", TableName=name)["Table"]["ItemCount"]
             if items < counts.rows and name not in self._changed and not self._targets[name].schema.ttl_attribute:
                 which = f" {name}" if len(self._counts) > 1 else ""
-                self._result.warn(
+                self._reporter.warn(
                     f"The table{which} has {counted(items, 'item')}: of the rows with the same key, it keeps the last."
                 )
+        return ImportResult(list(self._counts.values()), self._reporter.complete)
 
     def _check_columns(self) -> None:
-        """A misspelled --number would import its column as strings. Raises CommandError."""
+        """Raise CommandError if no row has a column that an option names: a misspelled --number would go unnoticed."""
         options, has_items = self._options, False
         given = {"--json": options.json, "--boolean": options.boolean, "--number": options.number}
         unseen = {name: option for option, names in given.items() for name in names}
@@ -129,7 +120,7 @@ class _Import:
             raise CommandError(f"No row has a value for {name!r}; give {unseen[name]} once for each column.{hint}")
 
     def _rows(self, path: Path, kind: Format, findings: Findings, *, literally: bool = False) -> Iterator[FileRow]:
-        """`literally` leaves the columns without the types from the options."""
+        """Yield the rows of a file, and report the progress. `literally` ignores the options' column types."""
         home, options = self._routes.get(self._survey.homes.get(path, "")), self._options
         table = self._tables[home.name] if home and (path in self._survey.homes or self._source.counts) else None
         keys, types = (table.keys.attributes, table.attribute_types) if table else (self._survey.keys, {})
@@ -139,7 +130,8 @@ class _Import:
             for count, row in enumerate(file_rows(file, kind, options, findings, keys, types)):
                 if count % ROUND_WRITES == 0 and not literally:
                     written = sum(each.rows for each in self._counts.values())
-                    show_progress((self._done + file.tell()) / self._total, written)
+                    fraction = (self._done + file.tell()) / self._total
+                    self._reporter.on_progress(ProgressEvent("status", f"{written:,} items", fraction))
                 yield row
 
     def _writes(self) -> Iterator[BatchedWrite | SingleWrite]:
@@ -201,24 +193,24 @@ class _Import:
         if name:
             self._counts[name].bad_rows += 1
         advice = " (name its --encoding, such as cp1252)" if NOT_UTF8 in row.error else ""
-        self._result.doubt(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
+        self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
 
     def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:
-        """What is left to say about a file of `count` rows. One last page completes the pages of all files."""
+        """Report the findings in a file of `count` rows. One last page completes the pages of all files."""
         for line, text in findings.notes.values():
-            self._result.warn(f"{path}:{line}: {text}" if line else f"{path}: {text}")
+            self._reporter.warn(f"{path}:{line}: {text}" if line else f"{path}: {text}")
         for name in findings.definitions.keys() - self._survey.tables.keys() - {""}:
-            self._result.warn(f"{path}: the definition of {name} is ignored after so many items; put it first")
+            self._reporter.warn(f"{path}: the definition of {name} is ignored after so many items; put it first")
         if findings.cursor is not None and self._cursors.get(home, (path, "first"))[1]:
             self._cursors[home] = path, findings.cursor
         if (expected := self._source.counts.get(path, count)) != count:
-            self._result.doubt(f"{path}: it has {counted(count, 'row')}, and its manifest says {expected}")
+            self._reporter.warn_incomplete(f"{path}: it has {counted(count, 'row')}, and its manifest says {expected}")
         elif not count and not findings.definitions and path not in self._source.counts:
-            self._result.warn(f"{path}: the file is empty: it has no rows")
+            self._reporter.warn(f"{path}: the file is empty: it has no rows")
 
 
 def _advice(item: object, keys: tuple[str, ...]) -> str:
-    """Names the attribute that is not valid, or the one that is a key but for its case."""
+    """Name the attribute that is not valid, or the one that is a key but for its case."""
     for name, value in item.items() if isinstance(item, dict) else ():
         try:
             canonical_value(value)

@@ -1,4 +1,4 @@
-"""Fills a table through the API. It creates the table if necessary, and refuses one that has items."""
+"""Checks that a table may be filled, and writes items to it in parallel batches."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ import orjson
 from trizone.client.router_client import RouterClient
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.loading.schema import Schema, create_table, schema_of
-from trizone.local.progress import clear_progress, show_progress, warn
-from trizone.router.jobs.bulk_writes import BulkWrite, put_of
+from trizone.loading.schema import Schema, schema_of
+from trizone.local.progress import ProgressCallback, ProgressEvent
+from trizone.router.jobs.bulk_writes import BulkWrite
 
 CONNECTIONS: Final = 8
 REQUEST_WRITES: Final = 25
@@ -43,36 +43,8 @@ class SingleWrite(NamedTuple):
     refused: Callable[[ApiError], None]
 
 
-def load_table(
-    client: RouterClient, name: str, schema: Schema, items: Iterable[object], *, append: bool, expected: int = 0
-) -> int:
-    """Put items in DynamoDB JSON, and return their number. `expected` is for the progress bar.
-
-    Raises CommandError, and ApiError, also for an invalid item.
-    """
-    existing, count = existing_schema(client, name, schema, append=append), 0
-    if existing is None:
-        create_table(client, name, schema)
-    else:
-        check_key_types(name, existing, schema)
-    table = (existing or schema).table
-
-    def puts() -> Iterator[BatchedWrite]:
-        nonlocal count
-        for count, item in enumerate(items, 1):
-            if count < ROUND_WRITES or count % ROUND_WRITES == 0:  # a limited copy may read one item a minute
-                show_progress(count / max(1, expected), count)
-            yield BatchedWrite(name, put_of(table, item))
-
-    try:
-        write_items(client, [name], puts())
-    finally:
-        clear_progress()
-    return count
-
-
 def described(client: RouterClient, name: str) -> Schema | None:
-    """The table's schema, if it exists. Raises CommandError if no table can have the name."""
+    """Return the table's schema, if it exists. Raises CommandError if no table can have the name."""
     try:
         return schema_of(client.call("DescribeTable", TableName=name))
     except ApiError as error:
@@ -84,25 +56,35 @@ def described(client: RouterClient, name: str) -> Schema | None:
 
 
 def existing_schema(client: RouterClient, name: str, given: Schema | None, *, append: bool) -> Schema | None:
-    """That of the table, if it exists. It changes nothing, and raises CommandError if the table may not be filled."""
+    """Return the table's schema, if it exists. Raises CommandError if the table may not be filled."""
     if (schema := described(client, name)) is None:
         return None
     if given is not None and given.table.keys != schema.table.keys:
         raise CommandError(f"The table {name} exists with another key; choose another --name.")
-    if not append and client.call("Scan", TableName=name, Limit=1, Select="COUNT", ConsistentRead=True)["Count"]:
+    if not append and has_items(client, name):
         raise HasItemsError(f"The table {name} already has items; choose another --name, or add --append.")
     return schema
 
 
+def has_items(client: RouterClient, name: str) -> bool:
+    """Return whether the table has an item."""
+    return bool(client.call("Scan", TableName=name, Limit=1, Select="COUNT", ConsistentRead=True)["Count"])
+
+
 def check_key_types(name: str, existing: Schema, given: Schema, guessed: Iterable[str] = ()) -> None:
-    """Raises CommandError if a key's type differs from the table's, unless it was only guessed from the rows."""
+    """Raise CommandError if a key's type differs from the table's, unless it was only guessed from the rows."""
     for key in existing.table.keys.attributes:
         actual, wanted = existing.table.attribute_types[key], given.table.attribute_types[key]
         if actual != wanted and key not in guessed:
             raise CommandError(f"The key {key!r} of {name} has the type {actual}, not {wanted}; choose another --name.")
 
 
-def write_items(client: RouterClient, names: Sequence[str], writes: Iterable[BatchedWrite | SingleWrite]) -> None:
+def write_items(
+    client: RouterClient,
+    names: Sequence[str],
+    writes: Iterable[BatchedWrite | SingleWrite],
+    on_progress: ProgressCallback,
+) -> None:
     """Write to these tables. The writes of a key take effect in their order. A failure closes the client."""
     rounds = _rounds(writes)
     current = next(rounds, None)
@@ -120,12 +102,13 @@ def write_items(client: RouterClient, names: Sequence[str], writes: Iterable[Bat
         except BaseException:
             client.close()
             state = f"{names[0]} is" if len(names) == 1 else "its tables are"
-            warn(f"The import stopped, and {state} incomplete. Repeat the command with --append to complete it.")
+            advice = "Repeat the command with --append to complete it."
+            on_progress(ProgressEvent("warning", f"The import stopped, and {state} incomplete. {advice}"))
             raise
 
 
 def _rounds(writes: Iterable[BatchedWrite | SingleWrite]) -> Iterator[list[dict[str, list[Any]]] | SingleWrite]:
-    """Single requests, and lists of batches whose keys are distinct."""
+    """Group the writes into rounds: a single request, or batches with distinct keys, which may be sent together."""
     pending: dict[tuple[str, bytes], orjson.Fragment] = {}
     length = 0
     for each in writes:

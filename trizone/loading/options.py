@@ -1,13 +1,14 @@
-"""What an import is told, and what it tells."""
+"""The options and the results of an import."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-WARNINGS_KEPT: Final = 1_000
+from trizone.local.progress import ProgressCallback, ProgressEvent
+from trizone.local.terminal import counted
+
 DIALECTS: Final = ("aws-console", "tagged-json", "lists")
 """The values of --format that choose another reading of CSV or JSON."""
 
@@ -32,13 +33,6 @@ class ImportOptions:
     sheet: str = ""
     encoding: str = ""
 
-    @classmethod
-    def of(cls, arguments: object) -> ImportOptions:
-        """Those that the command's parser has read."""
-        given: dict[str, Any] = {name: getattr(arguments, name) for name in cls.__annotations__}
-        given |= {name: tuple(each) for name, each in given.items() if isinstance(each, list)}
-        return cls(**given)
-
 
 @dataclass
 class ImportedTable:
@@ -51,26 +45,42 @@ class ImportedTable:
     bad_rows: int = 0
     deletes: int = 0
 
+    def summary(self) -> str:
+        """Return a sentence for the user."""
+        if not self.files:
+            return f"Created the table {self.name}." if self.created else f"The table {self.name} exists."
+        deletes = f", of which {self.deletes} deleted an item" if self.deletes else ""
+        skipped = f"; skipped {counted(self.bad_rows, 'bad row')}" if self.bad_rows else ""
+        rows, files = counted(self.rows, "row"), counted(self.files, "file")
+        return f"Imported {rows} from {files} into {self.name}{deletes}{skipped}."
+
+
+@dataclass(frozen=True)
+class ImportResult:
+    """`complete` is false if a table may differ from what the files mean. A warning has then said why."""
+
+    tables: list[ImportedTable]
+    complete: bool
+
 
 @dataclass
-class ImportResult:
-    """`warnings` has the first of the lines that `report` got. `complete` is false if the command would end with 1."""
+class ImportReporter:
+    """Passes an import's warnings to `on_progress`, and remembers whether one made the import incomplete."""
 
-    report: Callable[[str], None]
-    tables: list[ImportedTable] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    on_progress: ProgressCallback
     complete: bool = True
     archive: tuple[str, str] = ("", "")
-    """The folder into which an archive is unpacked, and the name that messages use instead."""
+    """The temporary folder into which an archive is unpacked, and the archive's path."""
 
     def warn(self, text: str) -> None:
-        """Report a line, which may quote a file."""
-        text = text.replace(*self.archive)
-        if len(self.warnings) < WARNINGS_KEPT:
-            self.warnings.append(text[:2_000])
-        self.report(text)
+        """Report a warning, which may quote a file."""
+        self.on_progress(ProgressEvent("warning", self.with_archive_path(text)))
 
-    def doubt(self, text: str) -> None:
+    def warn_incomplete(self, text: str) -> None:
         """Report why a table may differ from what the files mean."""
         self.warn(text)
         self.complete = False
+
+    def with_archive_path(self, text: str) -> str:
+        """Return the text with the archive's path in place of the temporary folder, which the user does not know."""
+        return text.replace(*self.archive)

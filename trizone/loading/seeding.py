@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Collection, Mapping
+import shlex
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from trizone.cli.table_loading.seed_options import SUFFIX, options_of
 from trizone.client.dynamo_client import RetryCallback
 from trizone.client.router_client import RouterClient, client_error
 from trizone.client.target import Endpoint
+from trizone.cluster.runtime.text_files import decode_text
 from trizone.cluster.system.files import sync_directory
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.launcher.seed import BEGUN_FILE, DONE_FILE, SERVED_FILE
 from trizone.loading.archives import ARCHIVE
-from trizone.loading.importing import import_path, summary
-from trizone.loading.loading import HasItemsError
+from trizone.loading.flags import parse_flags
+from trizone.loading.importing import import_path
+from trizone.loading.loading import HasItemsError, has_items
+from trizone.loading.options import ImportedTable, ImportOptions
+from trizone.loading.seed_files import BEGUN_FILE, DONE_FILE, SERVED_FILE
 from trizone.loading.sources import FORMATS, natural_order
+from trizone.loading.survey import MissingKeyError
 from trizone.local.data_directory import write_json
-from trizone.local.progress import warn
+from trizone.local.progress import ProgressCallback, ProgressEvent
 from trizone.local.terminal import printable
 
 ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")
@@ -30,6 +34,9 @@ ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDy
 SINGLE_WRITES: Final = ("PutItem", "UpdateItem", "DeleteItem")
 """An import sends these for the conditional writes and updates of a request file."""
 HEAD_BYTES: Final = 1 << 16
+SUFFIX: Final = ".options"
+"""Of the file with the flags for one part of a seed."""
+OPTIONS_BYTES_MAX: Final = 1 << 16
 
 
 class SeedRecord(msgspec.Struct):
@@ -52,7 +59,7 @@ class SeedClient(RouterClient):
         self._file, self.record = file, SeedRecord(set(), set())
 
     def send(self, operation: str, request: Mapping[str, Any], on_retry: RetryCallback | None = None) -> bytes:
-        """Also raises HasItemsError and OSError."""
+        """Record what the request will change, and send it. Also raises HasItemsError and OSError."""
         record, table = self.record, request.get("TableName", "")
         written = [table] if operation in SINGLE_WRITES else []
         for name in request["RequestItems"] if operation == "BatchWriteItem" else written:
@@ -75,62 +82,93 @@ class SeedClient(RouterClient):
         sync_directory(self._file.parent)
 
 
-def seed_cluster(seed: Path, data: Path, endpoint: Endpoint, *, append: bool) -> None:
+def seed_cluster(seed: Path, data: Path, endpoint: Endpoint, on_progress: ProgressCallback, *, append: bool) -> None:
     """Load the seed for `trizone up`, after undoing an unfinished one. Raises CommandError, ApiError and OSError."""
     begun, served = data / BEGUN_FILE, data / SERVED_FILE
     client = SeedClient(endpoint, begun)
     own: set[str] = set()
     for file in filter(Path.exists, (served, begun)):
-        own = _undo(client, file)
+        own = _undo(client, file, on_progress)
     tables = _tables(client)
-    filled = {name for name in tables if _has_items(client, name)}
-    if begun_before := filled & own:
-        warn(f"The rows that an unfinished seed has written stay in {', '.join(sorted(begun_before))}.")
+    filled = {name for name in tables if has_items(client, name)}
+    if names := ", ".join(sorted(filled & own)):
+        on_progress(ProgressEvent("warning", f"The rows that an unfinished seed has written stay in {names}."))
     filled -= own
     client.record.empty, client.kept = tables - filled, () if append else filled
     client.save()
     served.unlink(missing_ok=True)
-    load_seed(client, seed)
+    load_seed(client, seed, on_progress)
     write_json(data / DONE_FILE, {"seed": str(seed.absolute())})
     sync_directory(data)
     begun.unlink()
 
 
-def load_seed(client: RouterClient, seed: Path, report: Callable[[str], None] = warn) -> None:
-    """Load all of it, whether or not its tables have items. Raises CommandError, which names the file."""
+def load_seed(client: RouterClient, seed: Path, on_progress: ProgressCallback) -> None:
+    """Load a seed, whether or not its tables have items. Raises CommandError, which names the file."""
     try:
-        parts = _parts_of(seed, report)
+        parts = _parts_of(seed, on_progress)
     except OSError as error:
         raise CommandError(printable(f"The seed {error.filename} cannot be read: {error.strerror}.")) from None
     if not parts:
         raise CommandError(f"The seed {seed} has no files that can be imported.")
     filled: dict[str, Path] = {}
     for part in parts:
-        advice = f"A seed takes the options for {part.name} from a file {part.name}{SUFFIX} beside it."
-        try:
-            result = import_path(client, part, options_of(part), report=report)
-        except (CommandError, ApiError) as error:
-            cause = str(client_error(error) if isinstance(error, ApiError) else error)
-            if "--key" in cause:
-                cause += (
-                    f" In a seed, {part.name} fills the table of exactly that name: put its CreateTable request into "
-                    f"a JSON file beside it, or its options into {part.name}{SUFFIX}."
-                )
-            elif " --" in cause and not isinstance(error, HasItemsError):
-                cause += f" {advice}"
-            raise CommandError(printable(f"{part}: {cause}")) from None
-        if any(" --" in warning for warning in result.warnings):
-            report(advice)
-        if not result.complete:
-            raise CommandError(printable(f"{part} is not completely valid. {' '.join(result.warnings[:1])}"))
-        for table in result.tables:
-            report(summary(table))
+        for table in _load_part(client, part, on_progress):
+            on_progress(ProgressEvent("step", table.summary()))
             if table.rows and (first := filled.setdefault(table.name, part)) != part:
-                report(f"{first.name} and {part.name} both fill {table.name}; of rows with one key, the later wins.")
+                warning = f"{first.name} and {part.name} both fill {table.name}; of rows with one key, the later wins."
+                on_progress(ProgressEvent("warning", warning))
 
 
-def _parts_of(seed: Path, report: Callable[[str], None]) -> list[Path]:
-    """In the order of their names, but first those that define tables."""
+def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback) -> list[ImportedTable]:
+    """Import one file or folder. A seed has no command line, so a message that names a flag gets advice on that."""
+    advice = f"A seed takes the options for {part.name} from a file {part.name}{SUFFIX} beside it."
+    first_warning, names_flag = "", False
+
+    def watch(event: ProgressEvent) -> None:
+        nonlocal first_warning, names_flag
+        if event.kind == "warning":
+            first_warning, names_flag = first_warning or event.text[:2_000], names_flag or " --" in event.text
+        on_progress(event)
+
+    try:
+        result = import_path(client, part, _options_of(part), watch)
+    except (CommandError, ApiError) as error:
+        cause = str(client_error(error) if isinstance(error, ApiError) else error)
+        if isinstance(error, MissingKeyError):
+            cause += (
+                f" In a seed, {part.name} fills the table of exactly that name: put its CreateTable request into "
+                f"a JSON file beside it, or its options into {part.name}{SUFFIX}."
+            )
+        elif " --" in cause and not isinstance(error, HasItemsError):
+            cause += f" {advice}"
+        raise CommandError(printable(f"{part}: {cause}")) from None
+    if names_flag:
+        on_progress(ProgressEvent("warning", advice))
+    if not result.complete:
+        raise CommandError(printable(f"{part} is not completely valid. {first_warning}"))
+    return result.tables
+
+
+def _options_of(part: Path) -> ImportOptions:
+    """Read the flags for a part from the file beside it. A part may always append. Raises CommandError."""
+    file = Path(f"{part}{SUFFIX}")
+    if part.is_dir() and (inner := next(part.rglob(f"*{SUFFIX}"), None)):
+        raise CommandError(f"The folder is imported as a whole, so {inner.name} must become {file.name} beside it.")
+    if not file.is_file():
+        return ImportOptions(append=True)
+    try:
+        if file.stat().st_size > OPTIONS_BYTES_MAX:
+            raise ValueError("it is larger than 64 KB")
+        lines = [line for line in decode_text(file.read_bytes()).splitlines() if not line.lstrip().startswith("#")]
+        options = parse_flags(shlex.split("\n".join(lines)))
+    except (OSError, ValueError) as error:
+        raise CommandError(f"{file.name} is not valid: {str(error).rstrip('.')}.") from None
+    return replace(options, append=True, schema=options.schema and file.parent / options.schema)
+
+
+def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
+    """Return the files and folders to import: first those that define tables, and each group in the order of names."""
     if seed.is_file():
         return [seed]
     ordered = sorted(sorted(seed.iterdir()), key=natural_order)
@@ -142,7 +180,7 @@ def _parts_of(seed: Path, report: Callable[[str], None]) -> list[Path]:
     if any(path.name in ONE_TABLE for path in entries) and all(path.name in ONE_TABLE for path in defining):
         return [seed]
     for path in sorted({*entries} - {*parts}):
-        report(f"{path}: skipped, because its extension is not that of a format")
+        on_progress(ProgressEvent("warning", f"{path}: skipped, because its extension is not that of a format"))
     return list(dict.fromkeys([*defining, *parts]))
 
 
@@ -153,7 +191,7 @@ def _is_importable(path: Path) -> bool:
 
 
 def _defines_tables(path: Path) -> bool:
-    """A guess from the names and the first bytes."""
+    """Guess from the names and the first bytes whether a part defines a table."""
     if path.is_dir():
         return any(each.name in ONE_TABLE or (each.is_file() and _defines_tables(each)) for each in path.iterdir())
     if not path.is_file() or ARCHIVE.fullmatch(path.name):
@@ -163,7 +201,7 @@ def _defines_tables(path: Path) -> bool:
     return any(word in head for word in (b'"KeySchema"', b'"AttributeDefinitions"', b'"DataModel"'))
 
 
-def _undo(client: RouterClient, file: Path) -> set[str]:
+def _undo(client: RouterClient, file: Path, on_progress: ProgressCallback) -> set[str]:
     """Delete the tables that an unfinished seed has created, and return the others that hold only its rows.
 
     Raises CommandError if that is not safe or not enough.
@@ -180,7 +218,8 @@ def _undo(client: RouterClient, file: Path) -> set[str]:
             f"without the seed and delete those tables, or remove {file} to load the whole seed again with --append."
         )
     if created := tables & record.created:
-        warn(f"Deleting the tables that an unfinished seed has created: {', '.join(sorted(created))}.")
+        names = ", ".join(sorted(created))
+        on_progress(ProgressEvent("warning", f"Deleting the tables that an unfinished seed has created: {names}."))
         _delete(client, created)
     return set() if has_served else record.empty
 
@@ -189,12 +228,8 @@ def _tables(client: RouterClient) -> set[str]:
     return set(client.listed("ListTables", "TableNames", "TableName"))
 
 
-def _has_items(client: RouterClient, name: str) -> bool:
-    return bool(client.call("Scan", TableName=name, Limit=1, Select="COUNT", ConsistentRead=True)["Count"])
-
-
 def _delete(client: RouterClient, names: set[str]) -> None:
-    """A table that is still being created refuses at first."""
+    """Delete the tables, and wait until they are gone. One that is still being created refuses at first."""
     while names := names & _tables(client):
         for name in names:
             try:
@@ -202,4 +237,4 @@ def _delete(client: RouterClient, names: set[str]) -> None:
             except ApiError as error:
                 if error.type not in ("ResourceInUseException", "ResourceNotFoundException"):
                     raise
-        time.sleep(0.05)
+        client.pause(0.05)

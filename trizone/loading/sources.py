@@ -17,7 +17,7 @@ from trizone.errors import CommandError
 from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
 from trizone.formats.rows import Format
 from trizone.loading.archives import ARCHIVE
-from trizone.loading.options import DIALECTS, ImportResult
+from trizone.loading.options import DIALECTS, ImportReporter
 from trizone.loading.reading import content_of
 from trizone.loading.schema import SCHEMA_FILE
 from trizone.local.terminal import printable
@@ -45,7 +45,7 @@ _EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
 class Source:
     """What to import. `counts` has the number of records that a manifest gives for each file."""
 
-    result: ImportResult
+    reporter: ImportReporter
     name: str
     schema: Path | None
     files: list[tuple[Path, Format]] = field(default_factory=list)
@@ -79,7 +79,7 @@ class _PipelineManifest(msgspec.Struct):
 
 
 def find_source(
-    path: Path, name: str | None, forced: Format | None, schema: Path | None, result: ImportResult
+    path: Path, name: str | None, forced: Format | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
     """The exports in a folder if it has any, otherwise its data files. Raises CommandError and OSError."""
     path.stat()
@@ -95,7 +95,7 @@ def find_source(
                 if cause
                 else f"The format of {path} is unknown; save it as CSV, JSON, Ion or .xlsx, or add --format."
             )
-        return Source(result, path.name.partition(".")[0], schema, [(path, kind)])
+        return Source(reporter, path.name.partition(".")[0], schema, [(path, kind)])
     files = _files_in(path)
     summaries = {
         file.parent: _read(file, msgspec.json.Decoder(_Summary).decode) for file in files if file.name == SUMMARY
@@ -103,10 +103,10 @@ def find_source(
     for folder in sorted({file.parent for file in files if file.name in ("_started", FILES)} - summaries.keys()):
         if not summaries:
             raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
-        result.warn(f"{folder}: skipped, because the export is unfinished")
+        reporter.warn(f"{folder}: skipped, because the export is unfinished")
     if summaries:
-        return _exports(path, summaries, name, schema, result)
-    source = Source(result, path.resolve().name, schema or _schema_in(path))
+        return _exports(path, summaries, name, schema, reporter)
+    source = Source(reporter, path.resolve().name, schema or _schema_in(path))
     schemas = {each.resolve() for each in (schema, _schema_in(path)) if each}
     files = [file for file in files if file.resolve() not in schemas]
     if not forced and any(_text_format_of(file) and not _is_schema(file, DUMP_SCHEMA) for file in files):
@@ -152,11 +152,11 @@ def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Fo
         if kind := format_of(file):
             source.files.append((file, kind))
         elif cause := content_of(file).cause:
-            source.result.warn(f"{file}: skipped, because it is {cause}")
+            source.reporter.warn(f"{file}: skipped, because it is {cause}")
         elif _format_of(file) or content_of(file).format or ARCHIVE.fullmatch(file.name):
-            source.result.warn(f"{file}: skipped, because of its extension; import it by itself")
+            source.reporter.warn(f"{file}: skipped, because of its extension; import it by itself")
         elif file.name != "_SUCCESS":
-            source.result.warn(f"{file}: skipped, because its format is unknown")
+            source.reporter.warn(f"{file}: skipped, because its format is unknown")
 
 
 def _is_pipeline_manifest(path: Path) -> bool:
@@ -178,7 +178,7 @@ def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path
         if _is_schema(file, DUMP_SCHEMA):
             source.files.append((file, "DYNAMODB_JSON"))
         elif file.name != "_SUCCESS":
-            source.result.warn(f"{file}: skipped, because the manifest does not list it")
+            source.reporter.warn(f"{file}: skipped, because the manifest does not list it")
 
 
 def _schema_in(*folders: Path) -> Path | None:
@@ -191,7 +191,7 @@ def _is_schema(path: Path, name: str) -> bool:
 
 
 def _exports(
-    root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None, result: ImportResult
+    root: Path, summaries: dict[Path, _Summary], name: str | None, schema: Path | None, reporter: ImportReporter
 ) -> Source:
     """The newest full export, and the incremental ones after it."""
     summaries = {folder: each for folder, each in summaries.items() if each.name == name} or summaries
@@ -200,21 +200,21 @@ def _exports(
             printable(f"{root} has exports of several tables; import one of {', '.join(tables.values())}.")
         )
     base_folder, base = max(summaries.items(), key=lambda each: each[1].export_time)
-    source, reached = Source(result, base.name, schema or _schema_in(base_folder, root)), base.export_time
+    source, reached = Source(reporter, base.name, schema or _schema_in(base_folder, root)), base.export_time
     for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
         if source.schema is None and path.is_file():
-            source.result.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
+            source.reporter.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
     if reached:
         _add_export(source, base_folder / FILES, base_folder / "data", base)
         _add_unlisted(source, base_folder / "data")
     else:
-        source.result.warn(f"{root}: there is no full export, so only the changed items are imported")
+        source.reporter.warn(f"{root}: there is no full export, so only the changed items are imported")
     for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
         if each.export_to_time > reached and each.table_id == base.table_id:
             if "" < reached < each.export_from_time:
-                source.result.warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
+                source.reporter.warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
             elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
-                source.result.doubt(
+                source.reporter.warn_incomplete(
                     f"{folder}: it begins at {each.export_from_time}, before the export that ends at {reached}, so "
                     "items may keep an outdated state; export again from that time"
                 )
@@ -229,11 +229,11 @@ def _add_unlisted(source: Source, data: Path) -> None:
     starts = {file.name[:NAME_LETTERS] for file, _ in listed}
     for file in sorted(set(_files_in(data)) - {file for file, _ in listed}):
         if _EXPORTED_NAME.search(file.name) or any(start in file.name for start in starts):
-            source.result.warn(f"{file}: skipped, because the manifest does not list it")
+            source.reporter.warn(f"{file}: skipped, because the manifest does not list it")
         else:
             _add_files(source, [file], _text_format_of)
     for file, _ in source.files:
-        source.result.warn(f"{file}: not part of the export, so it only adds items that the export lacks")
+        source.reporter.warn(f"{file}: not part of the export, so it only adds items that the export lacks")
     source.files += listed
 
 
@@ -252,7 +252,7 @@ def _add_export(source: Source, manifest: Path, data: Path, summary: _Summary) -
             with path.open("rb") as file:
                 digest = hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).digest()
             if b64encode(digest).decode() != entry.md5_checksum:
-                source.result.doubt(f"{path}: the checksum differs from the manifest's")
+                source.reporter.warn_incomplete(f"{path}: the checksum differs from the manifest's")
             source.files.append((path, kind))
         elif (unpacked := path.with_suffix("")).is_file():
             source.files.append((unpacked, kind))

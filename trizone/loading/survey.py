@@ -24,6 +24,10 @@ SAMPLE_ROWS: Final = 100
 SAMPLE_NAMES: Final = 10_000
 
 
+class MissingKeyError(CommandError):
+    """Neither the files nor the options name the key of a new table."""
+
+
 @dataclass
 class TableInFiles:
     """What the files say about one table. `types` has the attributes of its first rows that could be keys."""
@@ -77,7 +81,7 @@ class FileSurvey:
         self._given_name = str(self._given.request.get("TableName") or "") if self._given else ""
         if self._given and self._given.specified_ttl:  # applying it would delete items that such imports have kept
             advice = "to let items expire, run aws dynamodb update-time-to-live"
-            source.result.warn(f"{source.schema}: its TimeToLiveSpecification is ignored; {advice}")
+            source.reporter.warn(f"{source.schema}: its TimeToLiveSpecification is ignored; {advice}")
         self._default = self._given_name or source.name
         self.keys = tuple(self._wanted) or self._known_keys()
         self.tables: dict[str, TableInFiles] = defaultdict(TableInFiles)
@@ -121,7 +125,7 @@ class FileSurvey:
         }
         if chosen:
             others = ", ".join(name for name in tables if name != chosen)
-            self._source.result.warn(f"--name chooses one table, and leaves out {others}.")
+            self._source.reporter.warn(f"--name chooses one table, and leaves out {others}.")
         return targets | ({"": targets[self._default]} if self._default in targets else {})
 
     def _warn_of_strays(self, paths: list[Path]) -> None:
@@ -131,7 +135,7 @@ class FileSurvey:
         for path, home in homes.items():
             if (path.parent, home) in named and not path.name.startswith(home):
                 advice = "for a table of its own, import it by itself"
-                self._source.result.warn(f"{path}: it goes into the same table as the file named {home}; {advice}")
+                self._source.reporter.warn(f"{path}: it goes into the same table as the file named {home}; {advice}")
 
     def _known_keys(self) -> tuple[str, ...]:
         try:
@@ -199,15 +203,15 @@ class FileSurvey:
             check_key_types(name, existing, given, [key for key, kind in self._wanted.items() if not kind])
         for key, kind in self._wanted.items() if existing is None and given is not defined else ():
             if not kind and key in found.types.keys() - found.words:
-                self._source.result.warn(f"The key {key!r} is stored as a string; for a number, name it as {key}:N.")
+                self._source.reporter.warn(f"The key {key!r} is stored as a string; for a number, name it as {key}:N.")
         if schema := existing or given:
             return TableToFill(name, schema, existing is not None, found)
         if self._first_error and not found.types:
             raise CommandError(printable(f"{self._first_error}."))
         if self._first_error:
-            self._source.result.warn(self._first_error)
+            self._source.reporter.warn(self._first_error)
         names, whose = ", ".join(found.types)[:500] or "none", "the table's key" if is_only else f"the key of {name}"
-        raise CommandError(
+        raise MissingKeyError(
             printable(
                 f"The files do not name {whose}; add --key NAME and perhaps --sort-key NAME, or --schema with "
                 f"the output of aws dynamodb describe-table. Attributes: {names}."
@@ -222,7 +226,7 @@ class FileSurvey:
                 kind in ("", types[key]) for key, kind in self._wanted.items()
             ):
                 return defined
-            self._source.result.warn(
+            self._source.reporter.warn(
                 f"The files define {name} with the key {', '.join(keys)}; --key replaces that and the indexes."
             )
         return schema_with_keys({key: kind or found.types.get(key, "S") for key, kind in self._wanted.items()})

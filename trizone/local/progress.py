@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple, TypeAlias
 
 from trizone.local.terminal import printable, progress_bar
 
@@ -23,6 +23,8 @@ class ProgressEvent(NamedTuple):
 
 
 ProgressCallback: TypeAlias = Callable[[ProgressEvent], None]
+NO_STATUS: Final = ProgressEvent("status", "")
+"""Removes the status. An engine sends it when its work ends, for whatever reason."""
 
 
 def print_progress(event: ProgressEvent) -> None:
@@ -37,18 +39,22 @@ def print_progress(event: ProgressEvent) -> None:
         print(printable(event.text), flush=True)
 
 
-def show_progress(fraction: float, items: int) -> None:
-    """Replace the progress line of a terminal."""
-    replace_line(f"{progress_bar(min(1.0, fraction))} {items:,} items")
+def print_progress_to_stderr(event: ProgressEvent) -> None:
+    """Do as `print_progress`, but leave standard output to the program that the work is a part of."""
+    print_progress(event._replace(kind="warning") if event.kind == "step" else event)
+
+
+def ignore_progress(_event: ProgressEvent) -> None:
+    """Show nothing."""
 
 
 def clear_progress() -> None:
-    """Remove it."""
+    """Remove the status from a terminal."""
     replace_line("")
 
 
 def warn(text: str) -> None:
-    """Print a line that may quote a file."""
+    """Print a line on standard error. It is shortened and escaped, because it may quote a file."""
     clear_progress()
     print(printable(text[:2_000]), file=sys.stderr)
 

@@ -7,9 +7,9 @@ import os
 import re
 import socket
 from collections import deque
-from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 import orjson
@@ -19,6 +19,7 @@ from trizone.cluster.faults.model import REQUEST_KINDS
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.dynamo.errors import ApiError
 from trizone.local.aws_environment import region_in
+from trizone.local.progress import ignore_progress
 from trizone.router.http.messages import HttpRequest, HttpResponse
 from trizone.single_process.addressing import Owner
 from trizone.single_process.front import Front
@@ -35,16 +36,14 @@ _CREATING: Final = (b"CreateTable", b"RestoreTable", b"ImportTable")
 _TABLE_ID: Final = re.compile(rb'"TableId":"([^"]+)"')
 
 
-async def serve_suite(
-    port: socket.socket, control: socket.socket, load_seed: Callable[[str, RouterClient], None]
-) -> None:
+async def serve_suite(port: socket.socket, control: socket.socket) -> None:
     """Serve until the suite closes `control`."""
     options = ServerOptions(
         region_in(os.environ), "regions", moto_account(), {"ttl_sweep_interval": str(NEVER_SECONDS)}
     )
     prepare_process(options)
     front = Front(options)
-    commands = _SuiteCommands(front, load_seed)
+    commands = _SuiteCommands(front)
     reader, writer = await asyncio.open_unix_connection(sock=control)
     async with front.serving(port):
         with closing(writer), suppress(ConnectionError):
@@ -58,11 +57,16 @@ async def serve_suite(
     await front.close()
 
 
+def _load_seed(seed: str, client: RouterClient) -> None:
+    from trizone.loading.seeding import load_seed  # late, so that a suite without a seed starts sooner
+
+    load_seed(client, Path(seed), ignore_progress)
+
+
 class _SuiteCommands:
-    def __init__(self, front: Front, load_seed: Callable[[str, RouterClient], None]) -> None:
+    def __init__(self, front: Front) -> None:
         self._front = front
         self._tenants = front.tenants
-        self._load_seed = load_seed
         self._latest: deque[bytes] = deque(maxlen=LATEST_MAX)
         self._of_mock: set[str] = set()  # these two hold TableIds
         self._before_test: set[str] = set()
@@ -81,7 +85,7 @@ class _SuiteCommands:
 
     async def reset(self, scope: ResetScope, seed: str, in_place: bool) -> None:
         """Delete the tables of this scope, and renew the seed's. Faults survive a reset `in_place`."""
-        prepare, spared = partial(self._load_seed, seed) if seed else None, []
+        prepare, spared = partial(_load_seed, seed) if seed else None, []
         for tenant, tables in await self._tables():
             ids = set(tables.values())
             ending = {"all": ids, "mock": self._of_mock, "test": ids - self._before_test, "seed": set()}[scope]
@@ -95,7 +99,7 @@ class _SuiteCommands:
 
     async def check_seed(self, seed: str) -> None:
         """Load it into a spare cluster, so that a bad file is not taken for an error of the application."""
-        owner, prepare = Owner("", self._tenants.options.region), partial(self._load_seed, seed)
+        owner, prepare = Owner("", self._tenants.options.region), partial(_load_seed, seed)
         trial = Tenant(owner, self._tenants.options, AdvancingClock(), prepare, self._tenants.replies)
         try:
             await trial.services()

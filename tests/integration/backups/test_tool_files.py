@@ -131,7 +131,7 @@ def test_a_seed_does_not_update_a_table_that_it_must_keep(client, tmp_path, name
     seeder.kept = names
     update = {"TableName": names[0], "Key": item("a"), "UpdateExpression": "REMOVE v"}
     with pytest.raises(CommandError, match="already has items"):
-        load_seed(seeder, saved(tmp_path / "update.json", update))
+        load_seed(seeder, saved(tmp_path / "update.json", update), print)
     assert scan(client, names[0]) == []
 
 
@@ -235,7 +235,7 @@ def test_a_seed_applies_its_files_by_their_numbers(client, tmp_path, names):
     saved(tmp_path / "table1.json", definition(names[0]))
     saved(tmp_path / "batch2.json", puts(names[0], "a", "b"))
     saved(tmp_path / "batch10.json", {names[0]: [{"DeleteRequest": {"Key": item("a")}}]})
-    load_seed(RouterClient(parse_endpoint(client.meta.endpoint_url)), tmp_path)
+    load_seed(RouterClient(parse_endpoint(client.meta.endpoint_url)), tmp_path, print)
     assert scan(client, names[0]) == [item("b")]
 
 

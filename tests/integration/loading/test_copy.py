@@ -194,7 +194,7 @@ def test_an_interrupted_copy_says_how_to_complete_it(emulator, cluster, capsys):
 
 def source_of(emulator, read_units, pauses):
     identity = identity_for(parse_endpoint(emulator.url), None, None, None, aws=False)
-    return CopySource(parse_endpoint(emulator.url), identity, read_units, lambda: sum(pauses), pauses.append)
+    return CopySource(parse_endpoint(emulator.url), identity, read_units, print, lambda: sum(pauses), pauses.append)
 
 
 def test_all_pages_of_names_are_read(emulator):

@@ -18,6 +18,7 @@ from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.errors import CommandError
 from trizone.loading.seeding import load_seed, seed_cluster
+from trizone.local.progress import print_progress_to_stderr
 
 KEYS = {
     "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
@@ -83,7 +84,7 @@ def test_two_parts_for_one_table_are_named(seed):
     (seed / "orders.csv").write_text("id,total\na,1\n")
     lines = []
     with Cluster() as cluster:
-        load_seed(RouterClient(parse_endpoint(cluster.endpoint)), seed, lines.append)
+        load_seed(RouterClient(parse_endpoint(cluster.endpoint)), seed, lambda event: lines.append(event.text))
     assert "orders and orders.csv both fill orders" in lines[-1]
     assert any("orders.csv.options" in line for line in lines)  # for the warning that names --number
 
@@ -163,12 +164,12 @@ def test_an_update_in_a_request_file_spares_a_table_with_items(seed, tmp_path):
     (tmp_path / "update.json").write_text(json.dumps({"TransactItems": [{"Update": update}]}))
     with Cluster(seed=seed) as cluster:
         with pytest.raises(CommandError, match="already has items"):
-            seed_cluster(tmp_path / "update.json", tmp_path, parse_endpoint(cluster.endpoint), append=False)
+            seed_cluster(tmp_path / "update.json", tmp_path, parse_endpoint(cluster.endpoint), print, append=False)
         assert ids(cluster.client(), "orders") == ["a", "b"]
 
 
 def load(cluster, seed, *, append=False):
-    seed_cluster(seed, seed.parent, parse_endpoint(cluster.endpoint), append=append)
+    seed_cluster(seed, seed.parent, parse_endpoint(cluster.endpoint), print_progress_to_stderr, append=append)
 
 
 def fail_to_load(cluster, seed):

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import argparse
 import signal
+from contextlib import closing
 
 from trizone.client import connect
 from trizone.client.target import Endpoint, add_target, locate, parse_endpoint
 from trizone.local.arguments import Parser, number_between, region_name
+from trizone.local.progress import print_progress
 
 REMOTE_READ_UNITS = 100
 """The default limit for a source that may serve an application, and may cost money."""
 
 
 def add_copy_command(actions: argparse._SubParsersAction[Parser]) -> None:
-    """Add it to `trizone table`."""
+    """Add `copy` to `trizone table`."""
     copy = actions.add_parser("copy", help="copy tables with their schemas from another DynamoDB endpoint")
     copy.add_argument("tables", nargs="*", metavar="TABLE", help="the source's tables (all)")
     copy.add_argument("--from", dest="source", type=_source, required=True, metavar="URL", help="it is only read")
@@ -51,7 +53,7 @@ def _key(text: str) -> str:
 def _copy(arguments: argparse.Namespace) -> int:
     from trizone.client.identity import identity_for, is_local
     from trizone.loading.copy_source import CopySource
-    from trizone.loading.copying import copy_tables
+    from trizone.loading.copying import CopyOptions, copy_tables
 
     endpoint, units = arguments.source, arguments.read_units
     if units is None:
@@ -61,5 +63,6 @@ def _copy(arguments: argparse.Namespace) -> int:
         identity = identity_for(
             endpoint, arguments.from_region, arguments.from_key, arguments.from_profile, aws=arguments.aws
         )
-        copy_tables(CopySource(endpoint, identity, units), client, arguments.tables, arguments.name, arguments.append)
+        with closing(CopySource(endpoint, identity, units, print_progress)) as source:
+            copy_tables(source, client, CopyOptions(arguments.tables, arguments.name, arguments.append), print_progress)
     return 0
