@@ -24,6 +24,7 @@ from trizone.cluster.catalog.topology import (
 )
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature
 from trizone.cluster.key_range import KeyRange
+from trizone.dynamo.definition.field_rules import Scope, differ_in, values_in
 from trizone.dynamo.errors import limit_exceeded, resource_in_use, table_not_found, validation
 from trizone.dynamo.regions import readers_of
 from trizone.dynamo.table import Index, Table
@@ -31,8 +32,6 @@ from trizone.dynamo.table import Index, Table
 TABLES_MAX = 2_500
 ADOPTED_ID_GAP = 1_000_000
 """Ids jump by this much on adoption, to skip any that were assigned after the copy was taken."""
-
-_SCHEMA_MEMBERS = ("attribute_types", "keys", "local_indexes", "stored_streams", "ttl_attribute", "loading")
 
 
 @dataclass(frozen=True)
@@ -318,18 +317,11 @@ def with_changed_table(
     new = NewTables(catalog)
     changed = msgspec.structs.replace(
         wanted.with_derived(_merged(table, wanted, new)),
-        id=table.id,
-        name=table.name,
-        keys=table.keys,
-        created=table.created,
-        table_id=table.table_id,
-        archived=table.archived,
-        encryption=table.encryption,
-        key_refusal=table.key_refusal,
+        **values_in(table, Scope.FIXED),
         schema_version=schema_version,
         status="UPDATING" if added else "ACTIVE",
     )
-    if _schema(changed) != _schema(table):
+    if differ_in(table, changed, Scope.SCHEMA) or _partial_schema(table) != _partial_schema(changed):
         changed = msgspec.structs.replace(changed, schema_version=schema_version + 1)
     for index, places in zip(added, index_placements, strict=True):
         made = next(index_ for index_ in changed.derived_indexes if index_.name == index.name)
@@ -350,27 +342,13 @@ def _merged(table: Table, wanted: Table, new: NewTables) -> tuple[Index, ...]:
         if old is None:
             merged.append(msgspec.structs.replace(index, table=new.take_id(), status="CREATING", backfilling=False))
         else:
-            merged.append(
-                msgspec.structs.replace(
-                    index,
-                    keys=old.keys,
-                    projection=old.projection,
-                    non_key_attributes=old.non_key_attributes,
-                    vector=old.vector,
-                    table=old.table,
-                    status=old.status,
-                    backfilling=old.backfilling,
-                )
-            )
+            merged.append(msgspec.structs.replace(index, **values_in(old, Scope.FIXED)))
     return tuple(merged)
 
 
-def _schema(table: Table) -> list[object]:
-    """The parts of a table that a storage node needs to write an item. Changing them raises the schema version."""
-    members: list[object] = [getattr(table, member) for member in _SCHEMA_MEMBERS]
-    members += [table.region, table.origins, [replica.number for replica in readers_of(table)]]
-    members += [table.journal and table.journal.id, table.encryption]
-    return members + [(index.table, index.keys, index.projection) for index in table.derived_indexes]
+def _partial_schema(table: Table) -> list[object]:
+    """Return what storage nodes need of the fields that are not in `Scope.SCHEMA` as a whole."""
+    return [table.stored_streams, [replica.number for replica in readers_of(table)], table.journal and table.journal.id]
 
 
 def _tables_of(table: Table) -> set[int]:

@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
+from trizone.dynamo.definition.field_rules import Scope, differ_in
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.regions import PRESENT, made_global, next_since, readers_of, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
@@ -39,21 +40,6 @@ ENDING: Final = ("ENDING", "FORCED")
 """The states of a journal whose other regions are about to go."""
 
 _SHOWN: Final = {"CREATING": "CREATING", "FILLING": "CREATING", "ACTIVE": "ACTIVE", "DELETING": "DELETING"}
-_SHARED: Final = (
-    "attribute_types",
-    "billing",
-    "throughput",
-    "on_demand_read",
-    "on_demand_write",
-    "warm_read",
-    "warm_write",
-    "sse_key",
-    "ttl_attribute",
-    "global_version",
-    "scaling",
-    "read_overrides",
-    "replica_keys",
-)
 
 
 def check_replica_updates(updates: Sequence[Mapping[str, Any]], region: str) -> None:
@@ -222,12 +208,7 @@ def leaving(table: Table, now: float) -> Table:
 
 def with_shared_changes(before: Table, after: Table, now: float) -> Table:
     """Flag the table for replication if settings that all regions share have changed."""
-    if not after.region or not before.region:
-        return after
-    indexes, changed = (
-        [(index.name, index.layout, index.throughput) for index in table.derived_indexes] for table in (before, after)
-    )
-    if indexes == changed and all(getattr(before, name) == getattr(after, name) for name in _SHARED):
+    if not after.region or not before.region or not differ_in(before, after, Scope.SHARED):
         return after
     return msgspec.structs.replace(after, settings_changed=max(int(now * 1000), before.settings_changed + 1))
 

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.features import Feature
+from trizone.dynamo.definition.field_rules import TABLE_RULES
 from trizone.dynamo.errors import internal, unavailable
 from trizone.dynamo.table import Table, encode_table
 from trizone.router.context import RequestContext
@@ -16,14 +17,6 @@ ATTEMPTS_MAX = 50
 """One concurrent change succeeds in each round, so this many concurrent changes all succeed."""
 NEW_INDEX_WAIT_S = 10.0
 """How long a change waits for the partitions of a new index to elect their leaders."""
-_GATED_MEMBERS = {
-    Feature.TABLE_METADATA: ("recovery_days", "stream_attachments"),
-    Feature.AUTO_SCALING: ("scaling", "read_overrides"),
-    Feature.THROTTLING: ("insights",),
-    Feature.STACKS: ("replica_requests",),
-    Feature.ENCRYPTION: ("replica_keys",),
-    Feature.VECTOR_INDEXES: ("vector_indexes",),
-}
 
 
 async def change_table(
@@ -55,27 +48,29 @@ async def change_table(
 
 
 def _check_feature_level(before: Table, after: Table, context: RequestContext) -> None:
-    """An older process would drop these members, and would not enforce a stream's policy."""
-    for feature, members in _GATED_MEMBERS.items():
-        changed = any(getattr(before, member) != getattr(after, member) for member in members)
-        if changed:
-            require_feature(feature, context)
+    """Raise ApiError for a change that an older process would drop or, as with a stream's policy, not enforce."""
+    for name, rule in TABLE_RULES.items():
+        if rule.feature and getattr(before, name) != getattr(after, name):
+            require_feature(Feature[rule.feature], context)
 
 
 def require_table_features(new: Table, context: RequestContext) -> None:
-    """Raises ApiError if an older process could not serve a table that is to be created, imported or restored."""
+    """Raise ApiError if an older process could not serve a table that is to be created, imported or restored."""
     if new.vector_indexes:
         require_feature(Feature.VECTOR_INDEXES, context)
 
 
 def require_feature(feature: Feature, context: RequestContext) -> None:
-    """Raises ApiError during an upgrade to the feature's level."""
+    """Raise ApiError during an upgrade to the feature's level."""
     if not context.catalog.topology.enabled(feature):
         raise unavailable("This setting needs the new version on every process: finish the upgrade, then try again")
 
 
 async def _wait_for_new_index(table: Table, context: RequestContext) -> None:
-    """Auto-admin takes no change until a new index has leaders; DynamoDB does. Raises `ResourceInUseException`."""
+    """Wait until a new index has leaders, before which auto-admin takes no change, although DynamoDB does.
+
+    Raises `ResourceInUseException` if that takes too long.
+    """
     catalog, until = context.catalog, context.clock.boottime() + NEW_INDEX_WAIT_S
     while (newest := catalog.topology.table(table.id)) is not None and newest.status == "UPDATING":
         epoch, version = catalog.topology.at

@@ -53,6 +53,7 @@ from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.dynamo.access.user import User, encode_user
+from trizone.dynamo.definition.field_rules import Scope
 from trizone.dynamo.table import Table
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, printable
@@ -62,11 +63,6 @@ T = TypeVar("T")
 JOBS_AT_ONCE = 32
 _FAILED = "could not be restored"
 _EARLIER = "went back to an earlier time, because the archive is damaged"
-_KEPT = (
-    *("ttl_attribute", "recovery_days", "deletion_protection", "table_class", "throttling", "tags"),
-    *("resource_policy", "policy_revision", "warm_read", "warm_write"),
-)
-"""The settings that a cluster restore keeps, beyond those of DynamoDB's restores."""
 
 
 class Keys(NamedTuple):
@@ -238,7 +234,7 @@ def _is_needed(topology: Topology, name: str, table_id: str) -> bool:
 def _definition(table: Table, table_id: str, region: str) -> Table:
     """A global table becomes one of this region, and its stream a new one."""
     now = time.time()
-    new = replace(restored_table(table, table.name, table_id, now), **{name: getattr(table, name) for name in _KEPT})
+    new = restored_table(table, table.name, table_id, now, Scope.CLUSTER_RESTORE)
     if table.stream and (stream := new_stream({"StreamEnabled": True, "StreamViewType": table.stream.view}, now)):
         kept = table.stream_attachments.get(table.stream.label)
         attached = {stream.label: kept} if kept else {}

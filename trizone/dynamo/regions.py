@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from trizone.dynamo.definition.field_rules import Scope, defaults_in, values_in
 from trizone.dynamo.table import Attachments, RegionReplica, ReplicaSettings, Table
 
 OWN: Final = 0
@@ -32,13 +33,6 @@ PRESENT: Final = ("CREATING", "FILLING", "ACTIVE")
 
 _RANKS: Final = {"CUT_OFF": 1, "CREATION_FAILED": 1, "DELETING": 2, "REMOVED": 2}
 """Breaks ties between entries with the same time: the higher rank wins. Present regions have rank 0."""
-_PLAIN_SETTINGS: Final = (
-    "deletion_protection",
-    "recovery_days",
-    "table_class",
-    "table_class_changed",
-    "table_class_changed_before",
-)
 
 
 class Version(NamedTuple):
@@ -180,23 +174,10 @@ def joined(told: Table, region: str, entry: RegionReplica) -> Table:
         region=region,
         origins=(region, region),
         replicas=(RegionReplica(region, OWN, entry.since, "ACTIVE", entry.by),),
-        tags={},
-        resource_policy="",
-        policy_revision=0,
-        stream_attachments={},
-        destinations=(),
-        recovery_days=0,
-        throttling="",
-        insights={},
-        deletion_protection=False,
-        on_demand_switches=(),
-        ended_journal=None,
-        replica_requests={},
-        replica_answers={},
-        answered_stamps={},
         sse_key=told.replica_keys.get(region, told.sse_key),
         throughput=msgspec.structs.replace(told.throughput, read=told.read_overrides.get(region, told.throughput.read)),
         streams=told.streams[-1:] if told.stream is not None else (),
+        **defaults_in(Scope.RESET_ON_JOIN),
     )
     made = made.with_derived(
         msgspec.structs.replace(index, table=0, status="CREATING", backfilling=False)
@@ -220,7 +201,7 @@ def settings_of(table: Table) -> ReplicaSettings:
         stream_label=label,
         stream_attachments=table.stream_attachments.get(label, Attachments()),
         insights={name: table.insights[owner] for name, owner in _owner_ids(table).items() if owner in table.insights},
-        **{member: getattr(table, member) for member in _PLAIN_SETTINGS},
+        **values_in(table, Scope.REPLICA_SETTING),
     )
 
 
@@ -235,7 +216,7 @@ def with_settings(table: Table, settings: ReplicaSettings) -> Table:
         stream_attachments=of_streams,
         insights={owners[name]: each for name, each in settings.insights.items() if name in owners},
         **msgspec.structs.asdict(settings.attachments),
-        **{member: getattr(settings, member) for member in _PLAIN_SETTINGS},
+        **{member: getattr(settings, member) for member in values_in(table, Scope.REPLICA_SETTING)},
     )
 
 

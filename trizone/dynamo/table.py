@@ -287,7 +287,7 @@ class KeyRefusal(Base, frozen=True):
 
 
 class Table(Base, frozen=True):
-    """A table as the catalog keeps it.
+    """A table as the catalog keeps it. Each field here and in `Index` needs a rule in `definition.field_rules`.
 
     `id` is independent of the name and never reused. `schema_version` increases with every change that storage nodes
     must see. `status` is ACTIVE except during creation and deletion.

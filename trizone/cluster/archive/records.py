@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from trizone.cluster.archive.manifest import Contents, Period
 from trizone.cluster.archive.names import claim_of, step_of
 from trizone.cluster.catalog.records import RecordKind
+from trizone.dynamo.definition.field_rules import Scope, values_in
 from trizone.dynamo.table import Index, Table, Throughput
 
 RESTORE: Final = "restore"
@@ -151,29 +152,16 @@ def restore_job_id(table_id: str) -> str:
     return f"{RESTORE}-{table_id.replace('-', '')[:20]}"
 
 
-def restored_table(table: Table, name: str, table_id: str, now: float) -> Table:
-    """A new table with the settings that DynamoDB restores: keys, indexes, billing and encryption."""
-    return Table(
-        id=0,
-        name=name,
-        schema_version=1,
-        attribute_types=table.attribute_types,
-        keys=table.keys,
-        created=now,
-        table_id=table_id,
-        billing=table.billing,
-        on_demand_since=now if table.billing == "PAY_PER_REQUEST" else 0.0,
-        throughput=Throughput(table.throughput.read, table.throughput.write),
-        on_demand_read=table.on_demand_read,
-        on_demand_write=table.on_demand_write,
-        local_indexes=table.local_indexes,
-        sse_key=table.sse_key,
-    ).with_derived(_restored_index(each) for each in table.derived_indexes if each.status != "DELETING")
+def restored_table(table: Table, name: str, table_id: str, now: float, scope: Scope = Scope.TABLE_RESTORE) -> Table:
+    """Return a new table with the settings that this kind of restore keeps."""
 
+    def kept(owner: Table | Index) -> dict[str, Any]:
+        return values_in(owner, scope) | {"throughput": Throughput(owner.throughput.read, owner.throughput.write)}
 
-def _restored_index(index: Index) -> Index:
-    units = Throughput(index.throughput.read, index.throughput.write)
-    return replace(index, table=0, status="CREATING", backfilling=False, throughput=units, warm_read=0, warm_write=0)
+    since = now if table.billing == "PAY_PER_REQUEST" else 0.0
+    new = Table(id=0, name=name, schema_version=1, created=now, table_id=table_id, on_demand_since=since, **kept(table))
+    indexes = (each for each in table.derived_indexes if each.status != "DELETING")
+    return new.with_derived(Index(status="CREATING", **kept(each)) for each in indexes)
 
 
 def recorded_table(table: Table) -> Table:
