@@ -44,7 +44,10 @@ def test_a_cluster_of_another_size_comes_back_from_the_archive_and_the_key_file(
         command("user", "policy", "put", "app", "read", policy)
         client = client_of(root)
         client.create_table(**table_request("orders"), Tags=TAGS, StreamSpecification=STREAM)
-        client.create_table(**table_request("prices"), DeletionProtectionEnabled=True)
+        prices = table_request("prices")
+        index = {"IndexName": "warm", "KeySchema": prices["KeySchema"], "Projection": {"ProjectionType": "ALL"}}
+        index["WarmThroughput"] = {"WriteUnitsPerSecond": 9_000}
+        client.create_table(**prices, GlobalSecondaryIndexes=[index], DeletionProtectionEnabled=True)
         client.update_time_to_live(TableName="orders", TimeToLiveSpecification={"Enabled": True, "AttributeName": "t"})
         client.update_continuous_backups(**recovery_request("orders", RecoveryPeriodInDays=7))
         put(client, "orders", a=1)
@@ -71,6 +74,8 @@ def test_a_cluster_of_another_size_comes_back_from_the_archive_and_the_key_file(
         assert client.list_tags_of_resource(ResourceArn=orders["TableArn"])["Tags"] == TAGS
         assert client.describe_time_to_live(TableName="orders")["TimeToLiveDescription"]["AttributeName"] == "t"
         assert "'RecoveryPeriodInDays': 7" in str(client.describe_continuous_backups(TableName="orders"))
+        (index,) = client.describe_table(TableName="prices")["Table"]["GlobalSecondaryIndexes"]
+        assert index["WarmThroughput"]["WriteUnitsPerSecond"] == 9_000
         assert "protected against deletion" in refusal(client.delete_table, TableName="prices")
         assert client_of(reader).scan(TableName="prices", ConsistentRead=True)["Count"] == 1
         assert "AccessDenied" in refusal(client_of(reader).create_backup, TableName="prices", BackupName="mine")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from trizone.cluster.archive.records import restored_table
 from trizone.cluster.features import Feature
 from trizone.dynamo.definition.field_rules import INDEX_RULES, TABLE_RULES, Scope, defaults_in, differ_in
 from trizone.dynamo.table import Index, KeySchema, ReplicaSettings, Table, Throughput
@@ -39,3 +40,16 @@ def test_rules_name_only_features_and_replica_settings_that_exist():
 )
 def test_a_change_counts_only_in_the_scopes_of_its_field(changed, scopes):
     assert [scope for scope in (Scope.SHARED, Scope.SCHEMA) if differ_in(TABLE, changed, scope)] == scopes
+
+
+def test_restores_treat_a_setting_of_an_index_like_that_of_its_table():
+    settings = (TABLE_RULES.keys() & INDEX_RULES.keys()) - {"name", "vector"}  # these mean something else in a table
+    for name in settings:
+        assert INDEX_RULES[name].scopes & Scope.RESTORES == TABLE_RULES[name].scopes & Scope.RESTORES, name
+
+
+@pytest.mark.parametrize(("scope", "warm"), [(Scope.CLUSTER_RESTORE, (15_000, 9_000)), (Scope.TABLE_RESTORE, (0, 0))])
+def test_only_a_cluster_restore_keeps_the_warm_throughput_of_an_index(scope, warm):
+    table = TABLE.with_derived([replace(INDEX, warm_read=15_000, warm_write=9_000)])
+    (index,) = restored_table(table, "orders", "id", 1.0, scope).global_indexes
+    assert (index.warm_read, index.warm_write) == warm
