@@ -16,11 +16,16 @@ from trizone.console.model.actions import ApiAction, TableDefinition
 from trizone.console.model.paging import all_items
 from trizone.console.model.snippets import with_endpoint
 from trizone.console.session import ConsoleSession
+from trizone.errors import CommandError
 from trizone.formats.typed_csv import Column, columns_of, header_line, item_line
+from trizone.loading.options import ImportOptions
+from trizone.loading.worker import ImportJob, import_in_worker
+from trizone.local.progress import ProgressEvent
 
 CSV_COLUMNS_MAX: Final = 16_384
 """The most that Excel opens."""
 REPORT_LINES_MAX: Final = 100
+REPORT_LINE_LENGTH_MAX: Final = 500
 
 
 class SearchExport:
@@ -58,11 +63,32 @@ class SearchExport:
         self._client.close()
 
 
-def import_words(file_name: str, options: Mapping[str, str], numbers: str, *, append: bool) -> list[str]:
-    """The arguments of `trizone` that import a file. `numbers` names columns, separated by commas."""
+def import_flags(options: Mapping[str, str], numbers: str, *, append: bool) -> list[str]:
+    """Return the flags of `trizone table import` for a dialog's fields. `numbers` names columns, between commas."""
     words = [f"--{option}={value.strip()}" for option, value in options.items() if value.strip()]
     words += [f"--number={name.strip()}" for name in numbers.split(",") if name.strip()]
-    return ["table", "import", f"./{file_name}", *words, *(["--append"] if append else [])]
+    return [*words, "--append"] if append else words
+
+
+async def import_upload(session: ConsoleSession, file: Path, options: ImportOptions) -> tuple[bool, str]:
+    """Import a file as the signed-in user, and return whether that was complete, and a report.
+
+    The file must be in a temporary folder of its own. Cancelling the call kills the import's process.
+    """
+    warnings: list[str] = []
+
+    def note(event: ProgressEvent) -> None:
+        if event.kind == "warning":  # the last one is kept, because it may say that the import stopped
+            warnings[REPORT_LINES_MAX:] = ["...", event.text] if len(warnings) > REPORT_LINES_MAX else [event.text]
+
+    variables = session.variables | {"AWS_CA_BUNDLE": session.options.ca_bundle}
+    job = ImportJob(session.endpoint, variables, Path(file.name), options)
+    try:
+        result = await import_in_worker(job, file.parent, note)
+        complete, lines = result.complete, [*(table.summary() for table in result.tables), *warnings]
+    except CommandError as error:
+        complete, lines = False, [*warnings, str(error)]
+    return complete, "\n".join(line[:REPORT_LINE_LENGTH_MAX] for line in lines)
 
 
 async def run_command(

@@ -20,7 +20,8 @@ from trizone.console.operations import TableEmptying
 from trizone.console.pages.code_panel import CodePanel
 from trizone.console.pages.widgets import ActionButton, ProblemLine, box, sheet, text, text_field
 from trizone.console.session import ConsoleSession
-from trizone.console.transfers import SearchExport, import_words, run_command
+from trizone.console.transfers import SearchExport, import_flags, import_upload
+from trizone.loading.flags import parse_flags
 from trizone.local.terminal import counted
 
 PREFIX = "trizone-console-"
@@ -141,14 +142,14 @@ class ImportDialog:
             self._code = CodePanel(session.options)
         self._preview()
 
-    def _words(self) -> list[str]:
+    def _flags(self) -> list[str]:
         options = {"name": self._table.name} if self._table else {}
         options |= {name: each.value for name, each in self._options.items()}
-        return import_words(self._name, options, self._numbers.value, append=self._table is not None)
+        return import_flags(options, self._numbers.value, append=self._table is not None)
 
     def _preview(self) -> None:
         self._start.allow(self._file is not None)
-        self._code.show_command(*self._words())
+        self._code.show_command("table", "import", f"./{self._name}", *self._flags())
 
     def _choose(self, event: events.UploadEventArguments) -> None:
         self._file = event.file
@@ -160,10 +161,12 @@ class ImportDialog:
 
     async def _import(self) -> None:
         assert self._file is not None
-        self._report.text, words = "Importing…", self._words()
+        self._report.text = ""
         with self._problem.catching(), TemporaryDirectory(prefix=PREFIX) as folder:
-            await self._file.save(Path(folder, self._name))
-            complete, self._report.text = await run_command(self._session, Path(folder), words, self._session.variables)
+            file, options = Path(folder, self._name), parse_flags(self._flags())
+            self._report.text = "Importing…"
+            await self._file.save(file)
+            complete, self._report.text = await import_upload(self._session, file, options)
             self._session.monitor.invalidate()
             if not complete:
                 raise ValueError(_INCOMPLETE)

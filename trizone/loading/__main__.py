@@ -1,0 +1,47 @@
+"""The process that `worker.import_in_worker` starts: python -m trizone.loading PARENT_PID."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import closing
+from typing import Final
+
+import msgspec
+
+from trizone.client.dynamo_client import UNSIGNED
+from trizone.client.router_client import ADVICE, RouterClient, client_error
+from trizone.cluster.system.processes import end_with_parent
+from trizone.dynamo.errors import ApiError
+from trizone.errors import ClientError, CommandError
+from trizone.loading.importing import import_path
+from trizone.loading.worker import ImportJob, WorkerMessage
+from trizone.local.progress import ProgressEvent
+from trizone.local.terminal import printable
+
+TEXT_LENGTH_MAX: Final = 2_000
+"""A message may quote a whole record."""
+
+
+def _send(message: WorkerMessage) -> None:
+    sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
+    sys.stdout.buffer.flush()
+
+
+def _send_progress(event: ProgressEvent) -> None:
+    _send(WorkerMessage(progress=event._replace(text=printable(event.text[:TEXT_LENGTH_MAX]))))
+
+
+def _run(job: ImportJob) -> WorkerMessage:
+    try:
+        with closing(RouterClient(job.endpoint, job.variables)) as client:
+            return WorkerMessage(result=import_path(client, job.file, job.options, _send_progress))
+    except ApiError as error:
+        sentence = str(client_error(error, f" {ADVICE}" if error.type in UNSIGNED else ""))
+    except (CommandError, ClientError) as error:
+        sentence = str(error)
+    return WorkerMessage(error=printable(sentence[:TEXT_LENGTH_MAX]))
+
+
+if __name__ == "__main__":
+    end_with_parent(int(sys.argv[1]))
+    _send(_run(msgspec.json.decode(sys.stdin.buffer.read(), type=ImportJob, dec_hook=lambda kind, text: kind(text))))
