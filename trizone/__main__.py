@@ -1,4 +1,4 @@
-"""The `trizone` command. Subcommands are imported lazily, so that child processes start fast."""
+"""The `trizone` command. It imports only the chosen subcommand from `trizone.cli`, so that each starts quickly."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ import argparse
 import os
 import signal
 import sys
-from collections.abc import Sequence
-from importlib import import_module
+from collections.abc import Callable, Sequence
 
 if sys.platform == "win32":  # before the imports that would fail there
     from trizone import _NOT_ON_WINDOWS
@@ -18,54 +17,126 @@ from trizone.cluster.runtime.image import is_image
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.container.java_command import is_java_command
 from trizone.errors import ClientError, CommandError, SetupError
-from trizone.launcher.parent import die_with_parent
 from trizone.local.arguments import Parser
 
 __all__ = ["main"]
 
-SERVICES = ("router", "storagenode", "autoadmin", "replicator")
-_COMMANDS = {
-    ("up", "container", "stop", "logs"): ("cli.up", "add_up_commands"),
-    ("run", "reset", "clock"): ("cli.single_process", "add_server_commands"),
-    ("console",): ("cli.console", "add_console_command"),
-    ("status", "tables", "jobs"): ("cli.status", "add_status_commands"),
-    ("table",): ("cli.table", "add_table_commands"),
-    ("stack",): ("cli.stacks.commands", "add_stack_commands"),
-    ("design",): ("cli.design.commands", "add_design_commands"),
-    ("throttling",): ("cli.throttling", "add_throttling_command"),
-    ("partition",): ("cli.partition", "add_partition_commands"),
-    ("requests",): ("cli.requests", "add_request_commands"),
-    ("trigger",): ("cli.triggers.commands", "add_trigger_commands"),
-    ("fault",): ("cli.fault", "add_fault_commands"),
-    ("scenario",): ("cli.scenario", "add_scenario_commands"),
-    ("cluster", "certs"): ("cli.cluster", "add_commands"),
-    ("archive",): ("cli.cluster_backups.commands", "add_archive_commands"),
-    ("user",): ("cli.user", "add_user_commands"),
-    ("key",): ("cli.key", "add_key_commands"),
-    ("regions",): ("cli.regions", "add_region_commands"),
-    ("node",): ("cli.node", "add_node_commands"),
+COMMANDS = {
+    "up": "start a cluster on this machine",
+    "container": "the container image's start command: up, on all addresses",
+    "stop": "stop a cluster that trizone up started, and wait for its end",
+    "logs": "show the logs of a cluster that trizone up started",
+    "run": "run a command, such as your tests, against a temporary server",
+    "reset": "return a test server to its seed, or empty it",
+    "clock": "move a test server's clock",
+    "console": "serve a web console for a running cluster, on loopback",
+    "status": "show the health of a running cluster's processes and tables",
+    "tables": "list tables with their keys, sizes and indexes",
+    "jobs": "show the progress of long tasks, such as index backfills and splits",
+    "table": "export, import, copy, backfill or throttle a table, or show its hot keys",
+    "stack": "create tables from CloudFormation, SAM, CDK and Serverless templates",
+    "design": "try a data model: its keys, access patterns, load and cost",
+    "throttling": "show or change whether DynamoDB's throughput limits apply",
+    "partition": "split partitions",
+    "requests": "show requests as they are answered, until Ctrl-C",
+    "trigger": "run a function for every change of a table",
+    "fault": "inject faults into a running cluster",
+    "scenario": "run your program through a timeline of faults",
+    "cluster": "prepare, back up or restore a whole cluster",
+    "certs": "make certificates for mutual TLS between processes, and for HTTPS",
+    "archive": "check the archive of backups and recovery windows",
+    "user": "create, change and list users, their access keys and policies",
+    "key": "create, list, rotate, disable and enable the keys that encrypt tables",
+    "regions": "look after global tables",
+    "node": "list storage nodes, empty them and forget them",
+    "cache": "run a cache for DAX clients, or control one",
+    **{name: f"run one {name} process" for name in ("router", "storagenode", "autoadmin", "replicator")},
 }
-"""The module and the function that add each group of commands."""
+"""Each command with its summary, so that `trizone --help` imports none of them."""
 
 
-def parser(first_word: str = "") -> argparse.ArgumentParser:
-    """Build the command line. If `first_word` names a command, the other groups are neither imported nor added."""
+def parser(chosen: str | None = None) -> argparse.ArgumentParser:
+    """Build the command line with only the `chosen` command, or by default with all.
+
+    If `chosen` names no command, the parser only knows enough for `--help`, `--version` and an error.
+    """
     top = Parser(prog="trizone", description="A DynamoDB-compatible store that runs as a real cluster.")
-    needs_all = not any(first_word in names for names in (*_COMMANDS, SERVICES))
-    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=Parser)
-    for names, (module, function) in _COMMANDS.items():
-        if needs_all or first_word in names:
-            getattr(import_module(f"trizone.{module}"), function)(commands)
-    if needs_all:
-        from trizone.cli.cache import add_cache_commands
+    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    for name in [chosen] if chosen in COMMANDS else COMMANDS:
+        if chosen not in (None, name):
+            commands.add_parser(name, help=COMMANDS[name])
+        elif name == "archive":
+            from trizone.cli.cluster_backups.commands import add_archive_commands
 
-        add_cache_commands(commands, _service)
+            add_archive_commands(commands)
+        else:
+            _define(name, commands.add_parser(name, help=COMMANDS[name]))
+    if chosen not in COMMANDS:
         top.add_argument("--version", action="version", version=f"trizone {_version()}")
-    for service in SERVICES:
-        command = commands.add_parser(service, help=f"run one {service} process")
-        command.add_argument("--config", metavar="FILE", action="append", default=[], help="its settings (TOML)")
-        command.set_defaults(run=_service)
     return top
+
+
+def _define(name: str, command: Parser) -> None:
+    """Import a command's module, which adds its arguments and sets `run` to the function that carries it out."""
+    define: Callable[[Parser], None]
+    match name:
+        case "up":
+            from trizone.cli.up import define_up as define
+        case "container":
+            from trizone.cli.up import define_container as define
+        case "stop":
+            from trizone.cli.control import define_stop as define
+        case "logs":
+            from trizone.cli.control import define_logs as define
+        case "run":
+            from trizone.cli.up import define_run as define
+        case "reset":
+            from trizone.cli.control import define_reset as define
+        case "clock":
+            from trizone.cli.control import define_clock as define
+        case "console":
+            from trizone.cli.console import define_console as define
+        case "status":
+            from trizone.cli.status import define_status as define
+        case "tables":
+            from trizone.cli.status import define_tables as define
+        case "jobs":
+            from trizone.cli.status import define_jobs as define
+        case "table":
+            from trizone.cli.table import define_table as define
+        case "stack":
+            from trizone.cli.stacks.commands import define_stack as define
+        case "design":
+            from trizone.cli.design.commands import define_design as define
+        case "throttling":
+            from trizone.cli.throttling import define_throttling as define
+        case "partition":
+            from trizone.cli.partition import define_partition as define
+        case "requests":
+            from trizone.cli.requests import define_requests as define
+        case "trigger":
+            from trizone.cli.triggers.commands import define_trigger as define
+        case "fault":
+            from trizone.cli.fault import define_fault as define
+        case "scenario":
+            from trizone.cli.scenario import define_scenario as define
+        case "cluster":
+            from trizone.cli.cluster import define_cluster as define
+        case "certs":
+            from trizone.cli.certs import define_certs as define
+        case "user":
+            from trizone.cli.user import define_user as define
+        case "key":
+            from trizone.cli.key import define_key as define
+        case "regions":
+            from trizone.cli.regions import define_regions as define
+        case "node":
+            from trizone.cli.node import define_node as define
+        case "cache":
+            from trizone.cli.cache import define_cache as define
+        case _:
+            from trizone.cli.services import define_service as define
+    define(command)
 
 
 def _version() -> str:
@@ -75,15 +146,6 @@ def _version() -> str:
         return version("trizone")
     except PackageNotFoundError:
         return "(not installed)"
-
-
-def _service(arguments: argparse.Namespace) -> int:
-    """Become `python -m trizone.SERVICE --config FILE …`."""
-    die_with_parent()
-    sys.argv = [f"trizone {arguments.command}", *(part for path in arguments.config for part in ("--config", path))]
-    with without_garbage_collection():
-        service = import_module(f"trizone.{arguments.command}.__main__")
-    sys.exit(service.main())
 
 
 def _open_standard_streams() -> None:
@@ -98,7 +160,7 @@ def _open_standard_streams() -> None:
 
 
 def _own_arguments(words: Sequence[str]) -> Sequence[str]:
-    """The container image also accepts the command of DynamoDB Local's image. Raises CommandError."""
+    """Translate the command of DynamoDB Local's image, which our container image also accepts. Raises CommandError."""
     is_default = list(words) == ["container"] and is_image()
     if is_default or is_java_command(words):
         from trizone.container.dynamodb_local import container_arguments, implied_command
@@ -108,13 +170,21 @@ def _own_arguments(words: Sequence[str]) -> Sequence[str]:
     return words
 
 
+def _chosen(words: Sequence[str]) -> str | None:
+    """Return the argument for `parser`. A command after a misplaced option needs all, so that the error is right."""
+    first = words[0] if words else ""
+    return None if first.startswith("-") and COMMANDS.keys() & words else first
+
+
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run a command; its exit code."""
+    """Run the command that `argv` names (by default the process's arguments), and return its exit code."""
     _open_standard_streams()
     try:
         words = _own_arguments(sys.argv[1:] if argv is None else argv)
-        arguments = parser(*words[:1]).parse_args(words)
-        code = int(arguments.run(arguments))
+        with without_garbage_collection():
+            top = parser(_chosen(words))
+        arguments = top.parse_args(words)
+        code: int = arguments.run(arguments) or 0
         sys.stdout.flush()
         return code
     except BrokenPipeError:  # as in `trizone logs | head`; Python flushes once more when it exits

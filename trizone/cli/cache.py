@@ -1,4 +1,7 @@
-"""`trizone cache`: runs a cache for DAX clients, or sends a command to one."""
+"""`trizone cache`: runs a cache for DAX clients, or sends a command to one.
+
+The operators' clients are imported late, because a running cache does not need them.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,20 @@ import argparse
 import os
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple, get_type_hints
 
+import msgspec
+
+from trizone.cli.services import define_service, run_service
 from trizone.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings, parse_endpoint
+from trizone.cluster.cache_settings import CacheSettings
+from trizone.cluster.configuration import problem_text
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, byte_size
+from trizone.local.data_directory import clusters_in
 
 _FLAGS = {
     "--listen": ("listen", "HOST:PORT", "for DAX clients; beyond loopback needs TLS (127.0.0.1:8111)"),
@@ -41,23 +51,13 @@ class _CacheAddress(NamedTuple):
     authorities: str = ""
 
 
-def add_cache_commands(
-    commands: argparse._SubParsersAction[Parser], run_service: Callable[[argparse.Namespace], int]
-) -> None:
-    """Add `trizone cache` and its commands."""
-
-    def serve(arguments: argparse.Namespace) -> int:
-        for setting, _, _ in _FLAGS.values():
-            if (value := getattr(arguments, setting)) is not None:
-                os.environ[f"TRIZONE_{setting.upper()}"] = str(value)
-        return run_service(arguments)
-
-    cache = commands.add_parser("cache", help="run a cache for DAX clients, or control one")
-    cache.add_argument("--config", metavar="FILE", action="append", default=[], help="its settings (TOML)")
+def define_cache(cache: Parser) -> None:
+    """Define `trizone cache`."""
+    define_service(cache)
     for flag, (setting, metavar, text) in _FLAGS.items():
         kind: Callable[[str], object] = byte_size if flag == "--size" else partial(_setting_text, setting)
         cache.add_argument(flag, dest=setting, metavar=metavar, help=text, type=kind)
-    cache.set_defaults(run=serve)
+    cache.set_defaults(run=_serve)
     actions = cache.add_subparsers(dest="action", metavar="COMMAND", parser_class=Parser)
     for name, text in _COMMANDS.items():
         command = actions.add_parser(name, help=text)
@@ -70,12 +70,15 @@ def add_cache_commands(
         command.add_argument("--dax", type=_dax_url, metavar="URL", help="or: the cache, such as dax://127.0.0.1:8111")
 
 
-def _setting_text(setting: str, text: str) -> str:
-    """Checked here, because the service would blame the environment variable that carries it."""
-    import msgspec
+def _serve(arguments: argparse.Namespace) -> None:
+    for setting, _, _ in _FLAGS.values():
+        if (value := getattr(arguments, setting)) is not None:
+            os.environ[f"TRIZONE_{setting.upper()}"] = str(value)
+    run_service(arguments)
 
-    from trizone.cluster.cache_settings import CacheSettings
-    from trizone.cluster.configuration import problem_text
+
+def _setting_text(setting: str, text: str) -> str:
+    """Check a setting's value here, because the service would blame the environment variable that carries it."""
 
     try:
         msgspec.convert(text, get_type_hints(CacheSettings, include_extras=True)[setting], strict=False)
@@ -88,21 +91,17 @@ def _setting_text(setting: str, text: str) -> str:
 def _seconds(text: str) -> float:
     from trizone.cache.control import ADVANCE_S_MAX
 
-    try:
+    with suppress(ValueError):
         if 0 <= float(text) <= ADVANCE_S_MAX:
             return float(text)
-    except ValueError:
-        pass
     raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds from 0 to {ADVANCE_S_MAX:.0f}")
 
 
 def _dax_url(text: str) -> Endpoint:
     scheme, _, address = text.partition("://")
-    try:
+    with suppress(argparse.ArgumentTypeError):
         if scheme in ("dax", "daxs"):
             return parse_endpoint(address)._replace(scheme=scheme)
-    except argparse.ArgumentTypeError:
-        pass
     raise argparse.ArgumentTypeError(f"{text!r} is not a cache's URL, such as dax://127.0.0.1:8111")
 
 
@@ -142,10 +141,8 @@ def _control(arguments: argparse.Namespace) -> int:
 
 
 def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:
-    """Never guesses the usual port, where another cluster's cache may listen."""
+    """Find the target's caches. It never guesses the usual port, where another cluster's cache may listen."""
     from trizone.client.operator_access import FOLDER, settings_in
-    from trizone.cluster.cache_settings import CacheSettings
-    from trizone.local.data_directory import clusters_in
 
     target = locate(arguments)
     if isinstance(target, Endpoint):

@@ -9,22 +9,20 @@ import os
 from trizone.cli.up import add_console_port
 from trizone.client import connect
 from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.console.session import ConsoleSession
 from trizone.errors import ClientError
+from trizone.launcher.console import ConsoleListener, check_installed
 from trizone.local.arguments import Parser
 
 
-def add_console_command(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the command to the command line."""
-    console = commands.add_parser("console", help="serve a web console for a running cluster, on loopback")
+def define_console(console: Parser) -> None:
+    """Define `trizone console`."""
     add_console_port(console)
     add_target(console, url=parse_endpoint)
     console.set_defaults(run=_console)
 
 
 def _console(arguments: argparse.Namespace) -> int:
-    from trizone.console.session import ConsoleSession
-    from trizone.launcher.console import ConsoleListener, check_installed
-
     check_installed()
     client = connect(locate(arguments))
     os.environ.update(client.router.variables)  # sessions, their child processes and copied commands need them
@@ -34,7 +32,7 @@ def _console(arguments: argparse.Namespace) -> int:
         region = connect(endpoint).status().region
     with contextlib.closing(ConsoleSession(endpoint, region)) as anonymous:
         listener = ConsoleListener(arguments.console_port, endpoint.port, enforces=bool(anonymous.refusal()))
-    from trizone.console.server import serve
+    from trizone.console.server import serve  # it fails unless the console's extra is installed
 
     print(f"The console is at {listener.link}  (for {endpoint})\n\nCtrl-C stops it.", flush=True)
     with contextlib.suppress(KeyboardInterrupt):

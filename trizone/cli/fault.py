@@ -5,19 +5,17 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from trizone.client import connect
+from trizone.client.router_client import RouterClient
 from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, OPTION_HELP, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.terminal import counted, print_table, printable
-
-if TYPE_CHECKING:
-    from trizone.client.router_client import RouterClient
 
 
 def _key_attribute(text: str) -> tuple[str, str]:
@@ -36,9 +34,8 @@ _OPTIONS: dict[str, dict[str, Any]] = {
 }
 
 
-def add_fault_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    fault = commands.add_parser("fault", help="inject faults into a running cluster")
+def define_fault(fault: Parser) -> None:
+    """Define `trizone fault`."""
     actions = fault.add_subparsers(required=True, metavar="ACTION")
     kinds = actions.add_parser("add", help="set a fault").add_subparsers(dest="kind", required=True, metavar="FAULT")
     for name, kind in KINDS.items():

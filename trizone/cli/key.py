@@ -10,22 +10,35 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from trizone.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings
+from trizone.cluster.encryption.key_file import (
+    LOSS,
+    MasterKey,
+    MasterKeys,
+    change_keys,
+    create_key_file,
+    find_key,
+    new_key,
+    read_keys,
+)
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.runtime.text_files import TextError, parse_toml
+from trizone.cluster.security.secrets import KEY_BYTES
+from trizone.cluster.settings import SettingsError
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
-
-if TYPE_CHECKING:
-    from trizone.cluster.encryption.key_file import MasterKey, MasterKeys
+from trizone.local.data_directory import REGIONS_FILE, clusters_in, write_json
+from trizone.local.terminal import print_table
 
 VERSIONS_FILE = "key-versions.json"
 Action = Callable[[argparse.Namespace, Path], None]
 
 
-def add_key_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone key` and its actions."""
-    key = commands.add_parser("key", help="create, list, rotate, disable and enable the keys that encrypt tables")
+def define_key(key: Parser) -> None:
+    """Define `trizone key`."""
     actions = key.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
 
     def add(name: str, action: Action, summary: str) -> Parser:
@@ -46,8 +59,6 @@ def add_key_commands(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _run(action: Action, arguments: argparse.Namespace) -> int:
-    from trizone.cluster.settings import SettingsError
-
     try:
         path = arguments.file or _key_file_of(arguments)
         with _version_record(arguments, path):
@@ -60,8 +71,6 @@ def _run(action: Action, arguments: argparse.Namespace) -> int:
 @contextmanager
 def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]:
     """Refuse an outdated copy, whose next version would differ from the one that tables use, and note a change."""
-    from trizone.cluster.encryption.key_file import read_keys
-    from trizone.local.data_directory import REGIONS_FILE, clusters_in, write_json
 
     def versions() -> list[str]:
         return [sha256(version).hexdigest()[:16] for key in read_keys(path) for version in key.versions]
@@ -85,10 +94,6 @@ def _version_record(arguments: argparse.Namespace, path: Path) -> Iterator[None]
 
 
 def _key_file_of(arguments: argparse.Namespace) -> Path:
-    from trizone.cluster.encryption.key_file import read_keys
-    from trizone.cluster.runtime.text_files import TextError, parse_toml
-    from trizone.local.data_directory import clusters_in
-
     target = locate(arguments)
     default_keys: set[str] = set()
     if isinstance(target, Endpoint):
@@ -124,9 +129,6 @@ def _key_file_of(arguments: argparse.Namespace) -> Path:
 
 
 def _create(arguments: argparse.Namespace, path: Path) -> None:
-    from trizone.cluster.encryption.key_file import LOSS, change_keys, create_key_file, find_key, new_key
-    from trizone.cluster.runtime.random_source import SystemRandom
-
     if arguments.name is None:
         if arguments.file is None or os.path.lexists(path):
             raise CommandError(f"Name the key to add to {path}, or a --file that does not exist yet.")
@@ -146,8 +148,6 @@ def _create(arguments: argparse.Namespace, path: Path) -> None:
 
 def _list(arguments: argparse.Namespace, path: Path) -> None:
     from trizone.cli.report import print_json
-    from trizone.cluster.encryption.key_file import read_keys
-    from trizone.local.terminal import print_table
 
     columns = ("name", "state", "versions", "id")
     rows = [(key.name, "enabled" if key.enabled else "disabled", len(key.versions), key.id) for key in read_keys(path)]
@@ -159,10 +159,6 @@ def _list(arguments: argparse.Namespace, path: Path) -> None:
 
 
 def _rotate(arguments: argparse.Namespace, path: Path) -> None:
-    from msgspec.structs import replace
-
-    from trizone.cluster.runtime.random_source import SystemRandom
-    from trizone.cluster.security.secrets import KEY_BYTES
 
     version = SystemRandom().bytes(KEY_BYTES)
     key = _change(path, arguments.name, lambda key, _: replace(key, versions=(*key.versions, version)))
@@ -170,7 +166,6 @@ def _rotate(arguments: argparse.Namespace, path: Path) -> None:
 
 
 def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None:
-    from msgspec.structs import replace
 
     def switch(key: MasterKey, is_default: bool) -> MasterKey:
         if is_default and not enabled:
@@ -188,7 +183,6 @@ def _switch(arguments: argparse.Namespace, path: Path, *, enabled: bool) -> None
 
 def _change(path: Path, name: str | None, change: Callable[[MasterKey, bool], MasterKey]) -> MasterKey:
     """Replace one key. `change` is also told whether it is the default key."""
-    from trizone.cluster.encryption.key_file import change_keys, find_key
 
     def chosen(keys: MasterKeys) -> MasterKey:
         if (key := keys[0] if name is None else find_key(keys, name)) is None:

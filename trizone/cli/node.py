@@ -9,18 +9,19 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from trizone.cli.report import show_nodes
 from trizone.client import connect
 from trizone.client.target import DATA_DEFAULT, add_target, locate
+from trizone.cluster.clients.commands import ManageNodes
 from trizone.local.arguments import Parser
 
 
-def add_node_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone node …` to the command line."""
+def define_node(node: Parser) -> None:
+    """Define `trizone node`."""
     shared = argparse.ArgumentParser(add_help=False)
     add_target(shared)
     shared.add_argument("--json", action="store_true", help="for programs")
 
-    node = commands.add_parser("node", help="list storage nodes, empty them and forget them")
     actions: Any = node.add_subparsers(dest="action", required=True, metavar="ACTION")
     every = actions.add_parser("list", help="show all storage nodes", parents=[shared])
     every.set_defaults(run=_manage)
@@ -63,9 +64,6 @@ def _recover(arguments: argparse.Namespace) -> int:
 
 
 def _manage(arguments: argparse.Namespace) -> int:
-    from trizone.cli.report import show_nodes
-    from trizone.cluster.clients.commands import ManageNodes
-
     command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
     nodes, note = connect(locate(arguments)).run(command)
     if note:

@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import argparse
 import json
-from typing import TYPE_CHECKING
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate
+from trizone.cluster.catalog.jobs import Job
+from trizone.cluster.catalog.splits import SplitDetail
+from trizone.cluster.clients.commands import SplitPartition
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, number_between
 from trizone.local.progress import clear_progress, replace_line, warn
 from trizone.local.terminal import printable, progress_bar
 
-if TYPE_CHECKING:
-    from trizone.cluster.catalog.jobs import Job
 
-
-def add_partition_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone partition …` to the command line."""
-    partition = commands.add_parser("partition", help="split partitions")
+def define_partition(partition: Parser) -> None:
+    """Define `trizone partition`."""
     actions = partition.add_subparsers(dest="action", required=True, metavar="ACTION")
     split = actions.add_parser("split", help="split a table's largest partition in half, or one at a key")
     split.add_argument("table", metavar="TABLE", help="its name, or TABLE/INDEX for a global or vector index")
@@ -36,9 +34,6 @@ def add_partition_commands(commands: argparse._SubParsersAction[Parser]) -> None
 
 
 def _split(arguments: argparse.Namespace) -> int:
-    from trizone.cluster.catalog.splits import SplitDetail
-    from trizone.cluster.clients.commands import SplitPartition
-
     command, client = (
         SplitPartition(arguments.table, _key(arguments.at), arguments.partition),
         connect(locate(arguments)),

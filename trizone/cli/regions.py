@@ -4,18 +4,25 @@ from __future__ import annotations
 
 import argparse
 import json
+from collections import defaultdict
+from collections.abc import Sequence
 from typing import Any
+
+from google.protobuf.json_format import MessageToDict
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.local.arguments import Parser
+from trizone.local.terminal import RED, Styled, print_table, printable
 
 _MEMBERS = ("items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error")
 
+FIGURES = ("state", "lag", "pending", "sent", "conflicts resolved", "last error")
+JOURNAL_COLUMNS = ("strong table", "region", "state", "leader", "kept", "unapplied", "writes", "conflicts", "trouble")
 
-def add_region_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    regions = commands.add_parser("regions", help="look after global tables")
+
+def define_regions(regions: Parser) -> None:
+    """Define `trizone regions`."""
     actions = regions.add_subparsers(dest="action", required=True, metavar="ACTION")
     status = actions.add_parser("status", help="show how far tables' changes have come in other regions")
     status.add_argument("--json", action="store_true", help="for programs")
@@ -35,8 +42,6 @@ def add_region_commands(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _status(arguments: argparse.Namespace) -> int:
-    from trizone.cli.region_report import show_status
-
     return show_status(connect(locate(arguments)).links(), as_json=arguments.json, details=arguments.details)
 
 
@@ -48,7 +53,7 @@ def _detach(arguments: argparse.Namespace) -> int:
 
 
 def _compare(arguments: argparse.Namespace) -> int:
-    """Returns 0 if all regions match or were repaired."""
+    """Compare the table in all regions, and return 0 if all regions match or were repaired."""
     lines, failed, rows = [], False, []
     for region, reply in connect(locate(arguments)).compare(arguments.table).items():
         if reply.error:
@@ -71,3 +76,81 @@ def _comparison_line(region: str, each: Any) -> str:
         return f"{region} and {each.region} hold the same ({counts})"
     mended = f"mended {each.mended_here} items here and {each.mended_there} there"
     return f"{region} and {each.region} differed in {each.differing} ranges ({counts}); {mended}"
+
+
+def show_status(found: dict[str, Any], *, as_json: bool, details: bool = False) -> int:
+    """Print each region's replicator status. Returns 1 if one is None, which means no response."""
+    missing = int(any(reply is None for reply in found.values()))
+    if as_json:
+        print(json.dumps(_rows(found), indent=2))
+        return missing
+    tables, journals = defaultdict(list), []
+    for region, reply in found.items():
+        if reply is None:
+            print(f"the replicator of {region} does not answer")
+            continue
+        for peer in reply.peers:
+            if not peer.reachable:
+                print(printable(f"{region} cannot reach {peer.region}: {peer.last_error}"))
+        journals += [_journal_row(region, journal) for journal in reply.journals]
+        for link in reply.links:
+            tables[link.table].append((region, link))
+    if tables and details:
+        links = (each for name in sorted(tables) for each in tables[name])
+        rows = ((link.table, source, link.region, *_figures([link])) for source, link in links)
+        print_table(("table", "from", "to", *FIGURES), rows)
+    elif tables:
+        print_table(("table", "regions", *FIGURES), (_table_row(name, tables[name]) for name in sorted(tables)))
+    elif not missing and not journals:
+        print("no global tables yet")
+    if journals:
+        print(end="\n" if tables else "")
+        print_table(JOURNAL_COLUMNS, sorted(journals, key=lambda row: row[:2]))
+    return missing
+
+
+def _journal_row(region: str, journal: Any) -> tuple[object, ...]:
+    first = (journal.table, f"{region} (witness)" if region == journal.witness else region, journal.state)
+    if journal.standby:
+        return *first, *[""] * 5, "no replicator that answered runs this journal"
+    silent = journal.silent and f"no answer from {', '.join(journal.silent)}"
+    waits = journal.state == "CREATING" and "needs an answer from all three regions"
+    problems = Styled("; ".join(filter(None, (journal.trouble, silent, waits))), RED)
+    counts = (journal.kept, journal.unapplied, journal.writes, journal.conflicts)
+    return *first, journal.leader or Styled("none", RED), *counts, problems
+
+
+def _table_row(name: str, links: Sequence[tuple[str, Any]]) -> Sequence[object]:
+    regions = sorted({region for source, link in links for region in (source, link.region)})
+    return name, ",".join(regions), *_figures([link for _, link in links])
+
+
+def _figures(links: Sequence[Any]) -> Sequence[object]:
+    """Return the worst state, the longest lag, the sums and the newest error of some links."""
+    unsettled = ",".join(sorted({link.state for link in links} - {"ACTIVE"}))
+    return (
+        Styled("parked", RED) if any(link.parked for link in links) else unsettled or "ACTIVE",
+        f"{max(link.lag_seconds for link in links):.1f} s",
+        sum(link.pending for link in links),
+        sum(link.sent for link in links),
+        sum(link.conflicts for link in links),
+        max(links, key=lambda link: (bool(link.last_error), link.last_error_ms)).last_error,
+    )
+
+
+def _rows(found: dict[str, Any]) -> list[dict[str, Any]]:
+    rows = []
+    for region, reply in found.items():
+        if reply is None:
+            rows.append({"region": region, "answers": False})
+            continue
+        shown = MessageToDict(reply, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
+        for link in shown["links"]:
+            for count in ("pending", "sent", "conflicts", "last_error_ms"):
+                link[count] = int(link[count])
+        for journal in shown["journals"]:
+            for count in ("epoch", "kept", "unapplied", "writes", "conflicts"):
+                journal[count] = int(journal[count])
+        lists = {name: shown[name] for name in ("links", "peers", "journals")}
+        rows.append({"region": region, "answers": True, **lists})
+    return rows

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from trizone.client.status_model import PartitionStatus, ReplicaStatus, Status, TableStatus, health_of
 from trizone.cluster.catalog.splits import INTERNAL_NAME
+from trizone.cluster.clients.commands import NodeStatus
 from trizone.local.terminal import GREEN, RED, YELLOW, Styled, counted, print_table, printable
-
-if TYPE_CHECKING:
-    from trizone.cluster.clients.commands import NodeStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),

@@ -1,25 +1,89 @@
-"""`trizone requests`."""
+"""`trizone requests`: polls routers for their latest requests, and prints them."""
 
 from __future__ import annotations
 
 import argparse
+import json
+import sys
+import time
+from datetime import UTC, datetime
+from typing import NoReturn
+
+import msgspec
 
 from trizone.client import connect
+from trizone.client.router_client import RouterClient
 from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.cluster.monitoring.request_feed import PATH, FeedPage, RequestRecord
+from trizone.errors import ClientError
 from trizone.local.arguments import Parser
+from trizone.local.terminal import counted, printable
+
+POLL_INTERVAL_S = 0.2
+CURSORS_MAX = 64
+_LINE = "{:<12}  {:<22}  {:<24}  {:>6}  {:>8}  {}"
 
 
-def add_request_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the command to the command line."""
-    requests = commands.add_parser("requests", help="show requests as they are answered, until Ctrl-C")
+def define_requests(requests: Parser) -> None:
+    """Define `trizone requests`."""
     requests.add_argument("--table", metavar="NAME", help="only requests to this table")
     requests.add_argument("--errors", action="store_true", help="only requests that failed")
     requests.add_argument("--json", action="store_true", help="one JSON object a line")
     add_target(requests, url=parse_endpoint)
-    requests.set_defaults(run=_requests)
+    requests.set_defaults(run=_watch)
 
 
-def _requests(arguments: argparse.Namespace) -> int:
-    from trizone.cli.request_watch import watch
+class Watcher:
+    """Follows the routers behind one endpoint. The constructor starts their recording, or raises ClientError."""
 
-    watch(connect(locate(arguments)).routers, table=arguments.table, errors=arguments.errors, as_json=arguments.json)
+    def __init__(self, router: RouterClient) -> None:
+        self._router = router
+        self._cursors: dict[str, str] = {}
+        self._failing = False
+        self._fetch()
+
+    def poll(self) -> list[RequestRecord]:
+        """Return the requests since the last poll. Outages and lost records are reported on standard error."""
+        try:
+            page = self._fetch()
+        except ClientError as error:
+            if not self._failing:
+                print(f"{error} Still trying.", file=sys.stderr)
+            self._failing = True
+            return []
+        if self._failing or page.gap:
+            print(f"Watching {self._router.endpoint} again; the requests in between may be missing.", file=sys.stderr)
+        elif page.skipped:
+            print(f"{counted(page.skipped, 'request')} came too fast to be shown.", file=sys.stderr)
+        self._failing = False
+        return page.requests
+
+    def _fetch(self) -> FeedPage:
+        cursors = list(self._cursors.values())[-CURSORS_MAX:]
+        page = self._router.ask(FeedPage, "GET", PATH + ".".join(cursors))
+        self._cursors.pop(page.feed, None)  # the routers that answered last stay at the end
+        self._cursors[page.feed] = page.cursor
+        return page
+
+
+def _watch(arguments: argparse.Namespace) -> NoReturn:
+    """Print requests until interrupted. Raises ClientError if a router refuses the first poll."""
+    watchers = [Watcher(router) for router in connect(locate(arguments)).routers]
+    print("Watching requests; Ctrl-C stops.", file=sys.stderr)
+    if not arguments.json:
+        print(_LINE.format("time", "operation", "table", "status", "ms", "error"))
+    while True:
+        sys.stdout.flush()
+        time.sleep(POLL_INTERVAL_S)
+        for record in sorted((each for watcher in watchers for each in watcher.poll()), key=lambda each: each.time):
+            names = [name.rpartition(":table/")[2] for name in record.table.split(",")]
+            if (record.error or not arguments.errors) and arguments.table in (None, *names):
+                print(json.dumps(msgspec.structs.asdict(record)) if arguments.json else line_of(record))
+
+
+def line_of(record: RequestRecord) -> str:
+    """Format a request as one line in local time, with the client's control characters escaped."""
+    moment = datetime.fromtimestamp(record.time, UTC).astimezone().time().isoformat("milliseconds")
+    error = f"{record.error}: {record.message}" if record.message else record.error
+    cells = (record.operation or "-", record.table or "-", str(record.status), f"{record.milliseconds:.1f}", error)
+    return _LINE.format(moment, *map(printable, cells)).rstrip()

@@ -14,9 +14,8 @@ from trizone.local.terminal import print_table, printable
 from trizone.scenario.definition import read_scenario, shipped
 
 
-def add_scenario_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    scenario = commands.add_parser("scenario", help="run your program through a timeline of faults")
+def define_scenario(scenario: Parser) -> None:
+    """Define `trizone scenario`."""
     actions = scenario.add_subparsers(required=True, metavar="ACTION")
 
     run = actions.add_parser("run", help="run a program against a new cluster, and check what it saw")

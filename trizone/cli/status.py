@@ -4,33 +4,42 @@ from __future__ import annotations
 
 import argparse
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
+from trizone.cli.report import show, show_tables
 from trizone.client import connect
+from trizone.client.status_model import PartitionStatus, Status
 from trizone.client.target import add_target, locate, parse_endpoint
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
 
-if TYPE_CHECKING:
-    from trizone.client.status_model import PartitionStatus, Status
 
-
-def add_status_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add these commands to the command line."""
-    status = commands.add_parser("status", help="show the health of a running cluster's processes and tables")
+def define_status(status: Parser) -> None:
+    """Define `trizone status`."""
     status.add_argument("--details", "-v", action="store_true", help="show every partition and replica")
     status.add_argument("--table", metavar="NAME", help="show the partitions and replicas of this table")
     status.set_defaults(run=_status)
-    tables = commands.add_parser("tables", help="list tables with their keys, sizes and indexes")
+    _add_shared_options(status)
+
+
+def define_tables(tables: Parser) -> None:
+    """Define `trizone tables`."""
     tables.set_defaults(run=_tables)
-    jobs = commands.add_parser("jobs", help="show the progress of long tasks, such as index backfills and splits")
+    _add_shared_options(tables)
+
+
+def define_jobs(jobs: Parser) -> None:
+    """Define `trizone jobs`."""
     jobs.add_argument("--all", action="store_true", help="show all ended jobs, not only the latest")
     jobs.add_argument("--watch", "-w", action="store_true", help="follow the progress until no job runs")
     jobs.set_defaults(run=_jobs)
-    for command in (status, tables, jobs):
-        command.add_argument("--json", action="store_true", help="for programs")
-        add_target(command, url=parse_endpoint)
+    _add_shared_options(jobs)
+
+
+def _add_shared_options(command: Parser) -> None:
+    command.add_argument("--json", action="store_true", help="for programs")
+    add_target(command, url=parse_endpoint)
 
 
 def _read(arguments: argparse.Namespace) -> list[Status]:
@@ -40,8 +49,6 @@ def _read(arguments: argparse.Namespace) -> list[Status]:
 
 
 def _status(arguments: argparse.Namespace) -> int:
-    from trizone.cli.report import show
-
     statuses = _read(arguments)
     if arguments.table:
         statuses = _of_table(statuses, arguments.table)
@@ -68,8 +75,6 @@ def _of_table(statuses: list[Status], name: str) -> list[Status]:
 
 
 def _tables(arguments: argparse.Namespace) -> int:
-    from trizone.cli.report import show_tables
-
     statuses = _read(arguments)
     for status in statuses:
         if not status.has_catalog:
@@ -81,7 +86,6 @@ def _tables(arguments: argparse.Namespace) -> int:
 
 
 def _jobs(arguments: argparse.Namespace) -> int:
-    from trizone.cli.job_report import RegionJobs, show_jobs, watch_jobs
 
     def read() -> RegionJobs:
         statuses = _read(arguments)

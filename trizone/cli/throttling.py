@@ -3,55 +3,74 @@
 from __future__ import annotations
 
 import argparse
+import json
+from typing import get_args
+
+import msgspec
 
 from trizone.client import connect
-from trizone.client.target import add_target, locate, parse_endpoint
+from trizone.client.target import add_target, locate
+from trizone.cluster.clients.commands import ThrottleTable, Throttling
+from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys
+from trizone.dynamo.throughput_limits import Mode
+from trizone.errors import CommandError
 from trizone.local.arguments import Parser
+from trizone.local.terminal import print_table
 
-MODES = ("off", "dynamodb")
 
-
-def add_throttling_command(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone throttling`."""
-    command = commands.add_parser("throttling", help="show or change whether DynamoDB's throughput limits apply")
-    command.add_argument("mode", nargs="?", choices=MODES, help="the cluster's new mode")
+def define_throttling(command: Parser) -> None:
+    """Define `trizone throttling`."""
+    command.add_argument("mode", nargs="?", choices=get_args(Mode), help="the cluster's new mode")
     add_target(command)
     command.set_defaults(run=_switch)
 
 
-def add_throttle_actions(actions: argparse._SubParsersAction[Parser]) -> None:
-    """Add `throttle` and `hot` to `trizone table`."""
-    throttle = actions.add_parser("throttle", help="turn throughput limits on or off for one table")
-    throttle.add_argument("table", metavar="NAME")
-    throttle.add_argument("mode", choices=("on", "off", "default"), help="default: follow the cluster's mode")
-    add_target(throttle)
-    throttle.set_defaults(run=_switch_table)
-
-    hot = actions.add_parser("hot", help="show the most used and most throttled keys of a table and its indexes")
-    hot.add_argument("table", metavar="NAME")
-    hot.add_argument("--json", action="store_true", help="as JSON")
-    add_target(hot, url=parse_endpoint)
-    hot.set_defaults(run=_hot)
-
-
 def _switch(arguments: argparse.Namespace) -> int:
-    from trizone.cluster.clients.commands import Throttling
-
     mode, tables = connect(locate(arguments)).run(Throttling(arguments.mode))
     print(f"Throttling: {mode}", *sorted(f"Table {name}: {switch}" for name, switch in tables.items()), sep="\n")
     return 0
 
 
-def _switch_table(arguments: argparse.Namespace) -> int:
-    from trizone.cluster.clients.commands import ThrottleTable
-
+def throttle_table(arguments: argparse.Namespace) -> int:
+    """Turn the throughput limits of one table on or off."""
     is_throttled = connect(locate(arguments)).run(ThrottleTable(arguments.table, arguments.mode))
     print(f"Throttling is {'on' if is_throttled else 'off'} for table {arguments.table}.")
     return 0
 
 
-def _hot(arguments: argparse.Namespace) -> int:
-    from trizone.cli.hot_key_report import print_hot_keys
+def show_hot_keys(arguments: argparse.Namespace) -> None:
+    """Print the most used and most throttled keys of a table and its indexes."""
+    table = arguments.table
+    found = connect(locate(arguments)).router.hot_keys(table)
+    if not found:
+        raise CommandError(f"There is no table {table!r}.", code=1)
+    if arguments.json:
+        print(json.dumps(msgspec.to_builtins(found), indent=2))
+        return
+    if not any(each.partition_keys for each in found):
+        print(f"Table {table} has no recent requests.")
+    for hot in found:
+        _print_lists(f"index {hot.index}" if hot.index else f"table {table}", hot)
 
-    print_hot_keys(connect(locate(arguments)).router.hot_keys(arguments.table), arguments.table, as_json=arguments.json)
-    return 0
+
+def _print_lists(owner: str, hot: HotKeys) -> None:
+    total = hot.traffic_per_second or 1
+    for title, keys in (("partition keys", hot.partition_keys), ("items", hot.items)):
+        rows = [(f"{key.per_second:.1f}", f"{key.per_second / total:.0%}", key.partition, _text(key)) for key in keys]
+        if rows:
+            print(f"Most used {title} of {owner}")
+            print_table(("traffic/s", "share", "partition", "key"), rows)
+            print()
+    for title, keys in (("partition keys", hot.throttled_partition_keys), ("items", hot.throttled_items)):
+        if keys:
+            print(f"Most throttled {title} of {owner}")
+            print_table(
+                ("events/s", "partition", "key"), [(f"{k.per_second:.2f}", k.partition, _text(k)) for k in keys]
+            )
+            print()
+
+
+def _text(hot: HotKey) -> str:
+    if hot.key is None:
+        return "(start of a Scan)" if hot.scan_start else f"(no stored item; hash {hot.hash})"
+    return ", ".join(f"{name}={value}" for name, typed in hot.key.items() for value in typed.values())

@@ -1,4 +1,7 @@
-"""The commands for a cluster on one machine: `trizone up`, `container`, `stop` and `logs`."""
+"""The commands that start a cluster on this machine: `trizone up`, `container` and `run`.
+
+The launchers are imported only once the options have chosen one, and after `--detach` has forked.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,12 @@ import argparse
 import contextlib
 import os
 import socket
-import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from trizone.cli.single_process import ISOLATE_HELP, up_single_process
 from trizone.cli.stacks.commands import add_template_options, template_words
-from trizone.cli.throttling import MODES
-from trizone.client.target import DATA_DEFAULT, add_target, local_directory
+from trizone.client.target import DATA_DEFAULT
 from trizone.cluster.runtime.image import (
     CONSOLE_VARIABLE,
     DAX_VARIABLE,
@@ -27,20 +27,23 @@ from trizone.cluster.runtime.image import (
     START_VARIABLE,
     is_image,
 )
+from trizone.cluster.runtime.imports import without_garbage_collection
+from trizone.container.dynamodb_local import awaited_lines
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser, byte_size, number_between, region_name, setting
 from trizone.local.ports import ALL_ADDRESSES, HOST
 
 NODES_PER_ZONE_MAX = 20
 ROUTERS_MAX = 64
+ISOLATE_HELP = "keep separate tables for each access key and region"
+THROTTLING_MODES = ("off", "dynamodb")
 AUTH_MODES = ("off", "warn", "enforce")
 READY_SOCKET = "\0trizone-container-ready"
 """Bound once the container's cluster is ready; deploy/healthcheck.py looks for it."""
 
 
-def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    up = commands.add_parser("up", help="start a cluster on this machine")
+def define_up(up: Parser) -> None:
+    """Define `trizone up`."""
     up.add_argument(
         "--host", default=HOST, help=f"the endpoint's address; beyond loopback needs --auth enforce ({HOST})"
     )
@@ -48,22 +51,26 @@ def add_up_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     _add_options(up)
     up.set_defaults(run=_up)
 
-    container = commands.add_parser("container", help="the container image's start command: up, on all addresses")
+
+def define_container(container: Parser) -> None:
+    """Define `trizone container`."""
     _add_options(container)
     container.set_defaults(run=_container, host=ALL_ADDRESSES, detach=False)
 
-    stop = commands.add_parser("stop", help="stop a cluster that trizone up started, and wait for its end")
-    add_target(stop, config="a settings file in that directory")
-    stop.set_defaults(run=_stop)
 
-    logs = commands.add_parser("logs", help="show the logs of a cluster that trizone up started")
-    logs.add_argument("names", nargs="*", metavar="PROCESS", help="a name or its beginning, such as router (all)")
-    logs.add_argument("--follow", "-f", action="store_true", help="show new lines until the cluster stops")
-    logs.add_argument(
-        "--lines", "-n", type=number_between(0, sys.maxsize), default=100, metavar="N", help="show the last N (100)"
+def define_run(run: Parser) -> None:
+    """Define `trizone run`."""
+    run.add_argument("--isolate", action="store_true", help=ISOLATE_HELP)
+    run.add_argument("--port", type=number_between(0, 65_535), default=0, help="the endpoint's port (a free one)")
+    run.add_argument("--region", type=region_name, help="the region of server and command (AWS_REGION, or us-east-1)")
+    run.add_argument("--seed", type=Path, metavar="FOLDER", help="load its files into tables first")
+    run.add_argument("--stack", type=Path, metavar="FILE", help="deploy this template first")
+    add_template_options(run)
+    run.add_argument(
+        "--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="a setting; may be repeated"
     )
-    add_target(logs, config="a settings file in that directory")
-    logs.set_defaults(run=_logs)
+    run.add_argument("program", nargs=argparse.REMAINDER, metavar="-- COMMAND", help="the command and its arguments")
+    run.set_defaults(run=_run_program)
 
 
 def _add_options(up: Parser) -> None:
@@ -108,7 +115,7 @@ def _add_options(up: Parser) -> None:
         help="a silent node is given up (300)",
     )
     up.add_argument("--partition-bytes", type=byte_size, metavar="SIZE", help="partitions split at this size (10GiB)")
-    up.add_argument("--throttling", choices=MODES, help="whether DynamoDB's throughput limits apply (off)")
+    up.add_argument("--throttling", choices=THROTTLING_MODES, help="whether DynamoDB's throughput limits apply (off)")
     up.add_argument("--auth", choices=AUTH_MODES, help="whether requests are verified (as before; off)")
     up.add_argument("--credentials", type=Path, metavar="FILE", help="users beside those of trizone user (TOML)")
     up.add_argument(
@@ -145,7 +152,6 @@ def _container(arguments: argparse.Namespace) -> int:
             "Only the container image serves all addresses without authentication; "
             f"elsewhere give trizone up the options --host {ALL_ADDRESSES} --auth enforce."
         )
-    from trizone.container.dynamodb_local import awaited_lines
 
     _add_environment(arguments)
     if arguments.port and (arguments.ephemeral or arguments.single_process or arguments.data):
@@ -197,8 +203,9 @@ def _is_on(variable: str) -> bool:
 
 
 def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
-    from trizone.cluster.cache_settings import DAX_PORT
-    from trizone.launcher.options import UpOptions
+    with without_garbage_collection():
+        from trizone.cluster.cache_settings import DAX_PORT
+        from trizone.launcher.options import UpOptions
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
@@ -240,6 +247,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
     if arguments.only and not arguments.regions:
         raise CommandError("--only needs --regions.")
     if arguments.single_process:
+        with without_garbage_collection():
+            from trizone.cli.single_process import up_single_process
         return up_single_process(arguments, options, on_ready)
     if arguments.isolate:
         raise CommandError("--isolate needs --single-process.")
@@ -254,25 +263,14 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
     return up(options, on_ready)
 
 
-def _stop(arguments: argparse.Namespace) -> int:
-    from trizone.launcher.background import stop
-    from trizone.local.data_directory import clusters_in
-
-    data = local_directory(arguments).absolute()
-    print("Trizone has stopped." if stop(clusters_in(data)) else f"The cluster in {data} is not running.")
-    return 0
-
-
-def _logs(arguments: argparse.Namespace) -> int:
-    from trizone.launcher.logs import show_logs
-    from trizone.local.data_directory import clusters_in
-
-    show_logs(clusters_in(local_directory(arguments)), arguments.names, arguments.lines, follow=arguments.follow)
-    return 0
+def _run_program(arguments: argparse.Namespace) -> int:
+    with without_garbage_collection():
+        from trizone.cli.single_process import run_with_server
+    return run_with_server(arguments)
 
 
 def add_console_port(command: Parser) -> None:
-    """Add --console-port."""
+    """Add the option --console-port, which `trizone console` shares."""
     command.add_argument(
         "--console-port",
         type=number_between(0, 65_535),

@@ -9,30 +9,36 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from trizone.client import connect
 from trizone.client.target import add_target, locate, target_options
+from trizone.client.users import NewKey, UsersClient
 from trizone.cluster.runtime.text_files import TextError, decode_text
+from trizone.dynamo.access.user import (
+    User,
+    check_user,
+    with_key,
+    with_key_disabled,
+    with_policy,
+    without_key,
+    without_policy,
+)
+from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.local.arguments import Parser
 from trizone.local.terminal import command_line
 
-if TYPE_CHECKING:
-    from trizone.client.users import NewKey, UsersClient
-    from trizone.dynamo.access.user import User
-
 SESSION_HOURS_MAX = 36
 
 
-def add_user_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add `trizone user …` to the command line."""
+def define_user(user: Parser) -> None:
+    """Define `trizone user`."""
     shared = argparse.ArgumentParser(add_help=False)
     add_target(shared, config="a router's settings")
     shared.add_argument("--key-file", type=Path, metavar="FILE", help="the key that encrypts secrets")
     shared.add_argument("--json", action="store_true", help="for programs")
 
-    user = commands.add_parser("user", help="create, change and list users, their access keys and policies")
     actions = user.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     def command(place: Any, name: str, run: Callable[[argparse.Namespace], int], text: str, *arguments: str) -> Any:
@@ -76,9 +82,6 @@ def _hours(text: str) -> float:
 
 
 def _create(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.access.user import User, check_user
-    from trizone.dynamo.errors import ApiError
-
     shown, kept = (None, None) if arguments.no_key else _users(arguments).new_key()
     user = User(arguments.name, round(time.time(), 3), arguments.admin, (kept,) if kept else ())
     try:
@@ -131,15 +134,12 @@ def _session(arguments: argparse.Namespace) -> int:
 
 
 def _key_create(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.access.user import with_key
-
     shown, kept = _users(arguments).new_key()
     _users(arguments).change(arguments.name, lambda user: with_key(user, kept))
     return _show_key(arguments, shown)
 
 
 def _change(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.access.user import with_key_disabled, without_key, without_policy
 
     def changed(user: User) -> User:
         if arguments.action == "policy":
@@ -153,7 +153,6 @@ def _change(arguments: argparse.Namespace) -> int:
 
 
 def _policy_put(arguments: argparse.Namespace) -> int:
-    from trizone.dynamo.access.user import with_policy
     from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)

@@ -22,7 +22,11 @@ FIRST_OPTIONS = ("--ephemeral", "--credentials", "--data", "--help", "--nodes-pe
 
 
 class Parser(argparse.ArgumentParser):
-    """Answers wrong arguments with one line and exit code 2."""
+    """Answers wrong arguments with one line and exit code 2.
+
+    It uses three private members of argparse, which has no public way to list a parser's options, to choose among the
+    matches of an abbreviation, or to learn which value was not a valid choice. Our tests check all three.
+    """
 
     def error(self, message: str, meant: str | None = None) -> NoReturn:
         """Print the error and exit."""
@@ -54,7 +58,7 @@ class Parser(argparse.ArgumentParser):
 
 
 def number_between(low: int, high: int) -> Callable[[str], int]:
-    """An argument type: a whole number from `low` to `high`."""
+    """Return an argument type for a whole number from `low` to `high`."""
 
     def number(text: str) -> int:
         try:
@@ -69,7 +73,7 @@ def number_between(low: int, high: int) -> Callable[[str], int]:
 
 
 def byte_size(text: str) -> int:
-    """An argument type: a positive number of bytes, with an optional decimal or binary unit."""
+    """Parse an argument that is a positive number of bytes, with an optional decimal or binary unit."""
     if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?", text.lower()):
         size = round(float(found[1]) * (1024 if found[3] else 1000) ** " kmgt".index(found[2] or " "))
         if 0 < size < 2**63:
@@ -78,7 +82,7 @@ def byte_size(text: str) -> int:
 
 
 def setting(text: str) -> tuple[str, str]:
-    """An argument type: NAME=VALUE."""
+    """Parse an argument of the form NAME=VALUE."""
     name, separator, value = text.partition("=")
     if not separator or not name.isidentifier():
         raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=VALUE")
@@ -86,7 +90,7 @@ def setting(text: str) -> tuple[str, str]:
 
 
 def region_name(text: str) -> str:
-    """An argument type: the name of a region."""
+    """Check that an argument is the name of a region, and return it."""
     if not text or not all(character.isascii() and (character.isalnum() or character == "-") for character in text):
         raise argparse.ArgumentTypeError(f"{text!r} is not the name of a region, such as eu-central-1")
     return text

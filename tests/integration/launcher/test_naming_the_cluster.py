@@ -104,7 +104,7 @@ def test_commands_that_keep_running_find_a_router_in_every_way(way, cluster, tri
         raise KeyboardInterrupt
 
     options = options_of(way, cluster, monkeypatch)
-    monkeypatch.setattr("trizone.cli.request_watch.time", SimpleNamespace(sleep=interrupt))
+    monkeypatch.setattr("trizone.cli.requests.time", SimpleNamespace(sleep=interrupt))
     assert "Watching requests" in trizone("requests", *options, code=130)
     pytest.importorskip("nicegui")
     monkeypatch.setattr("trizone.console.server.serve", lambda listener, *_: listener.close())

@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 import trizone
 from tests.support.sources import ROOT
 
@@ -65,6 +67,23 @@ def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_clus
 
 def test_a_router_process_has_all_its_modules_before_it_serves():
     assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []
+
+
+@pytest.mark.parametrize(
+    ("words", "unwanted"),
+    [
+        *((words, "trizone.cli") for words in ("--help", "--version", "stauts")),
+        *((f"{name} --help", "trizone.client.router_client") for name in ("up", "stop", "table", "stack", "trigger")),
+        ("status --help", "trizone.cli.up"),
+        ("router --help", "trizone.client"),
+    ],
+)
+def test_a_command_imports_only_what_it_needs(words, unwanted):
+    script = "import atexit, sys, trizone.__main__ as m\natexit.register(lambda: print(*sys.modules))\nm.main()"
+    loaded = subprocess.run(
+        [sys.executable, "-c", script, *words.split()], capture_output=True, text=True
+    ).stdout.split()
+    assert "trizone.local.arguments" in loaded and unwanted not in loaded
 
 
 def test_asking_for_the_cluster_again_leaves_the_garbage_collector_alone(monkeypatch):

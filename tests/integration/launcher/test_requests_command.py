@@ -10,7 +10,7 @@ import pytest
 from tests.integration.api.streams import create, failure, key
 from tests.integration.threaded_services import ThreadedServices
 from trizone import Cluster
-from trizone.cli.request_watch import Watcher
+from trizone.cli.requests import Watcher
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.errors import AccessError

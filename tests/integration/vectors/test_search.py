@@ -13,7 +13,7 @@ from tests.integration.vectors.indexes import TENANT, index, item, new_table, ta
 from tests.support.encrypted_tables import INACCESSIBLE, QUICK, await_status, under
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cli.request_watch import Watcher
+from trizone.cli.requests import Watcher
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.client.usage_watch import UsageWatcher

@@ -40,10 +40,11 @@ def test_the_consoles_port_wins_over_the_later_config():
     assert parser().parse_args(["console", "--conf", "a.toml"]).config == ["a.toml"]
 
 
-def test_a_command_is_the_same_when_the_other_groups_are_left_out():
+def test_a_command_is_the_same_when_the_others_are_left_out():
     def commands(*first_word):
         return parser(*first_word)._subparsers._group_actions[0].choices
 
     for name, command in commands().items():
         assert commands(name)[name].format_help() == command.format_help()
     assert "fault" not in commands("router").keys() | commands("status").keys()
+    assert parser("--help").format_help() == parser().format_help()

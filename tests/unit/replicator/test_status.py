@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import generate_latest
 
 from tests.support.samples.regional import WEST
-from trizone.cli.region_report import show_status
+from trizone.cli.regions import show_status
 from trizone.client.replicators import links_through
 from trizone.cluster.clients.survey import ReplicatorSurvey
 from trizone.cluster.wire import regions_pb2

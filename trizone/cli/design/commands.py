@@ -17,9 +17,8 @@ LOAD_S = 10
 SCALE_MAX = 1e9
 
 
-def add_design_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add it to the command line."""
-    design = commands.add_parser("design", help="try a data model: its keys, access patterns, load and cost")
+def define_design(design: Parser) -> None:
+    """Define `trizone design`."""
     actions = design.add_subparsers(dest="action", required=True, metavar="ACTION", parser_class=Parser)
 
     init = actions.add_parser("init", help="write a design file from a model, a template or live tables")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from importlib import import_module
 from pathlib import Path
 from typing import Final
 
@@ -15,10 +14,9 @@ FILE_HELP: Final = "a CloudFormation or SAM template, serverless.yml, cdk.out, o
 DELETE_ITEMS: Final = "--delete-items"
 
 
-def add_stack_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    stack = commands.add_parser("stack", help="create tables from CloudFormation, SAM, CDK and Serverless templates")
-    actions = stack.add_subparsers(required=True, metavar="ACTION")
+def define_stack(stack: Parser) -> None:
+    """Define `trizone stack`."""
+    actions = stack.add_subparsers(dest="action", required=True, metavar="ACTION")
     deploy = actions.add_parser("deploy", help="show what a template changes, and apply it")
     plan = actions.add_parser("plan", help="only show what a template changes")
     list_ = actions.add_parser("list", help="show all stacks")
@@ -35,13 +33,20 @@ def add_stack_commands(commands: argparse._SubParsersAction[Parser]) -> None:
     formats.add_argument("--env", action="store_true", help="print table names and outputs as variables for a shell")
     for options in (formats, plan, list_):
         options.add_argument("--json", action="store_true", help="print JSON")
-    for each, name in ((deploy, "deploy"), (plan, "plan"), (list_, "list_stacks"), (delete, "delete")):
+    for each in (deploy, plan, list_, delete):
         add_target(each, url=parse_endpoint if each is list_ else None)
-        each.set_defaults(run=lambda given, name=name: getattr(import_module(f"{__package__}.actions"), name)(given))
+    stack.set_defaults(run=_run)
+
+
+def _run(arguments: argparse.Namespace) -> None:
+    from trizone.cli.stacks import actions  # other commands import this module for the template's options
+
+    run = {"deploy": actions.deploy, "plan": actions.plan, "list": actions.list_stacks, "delete": actions.delete}
+    run[arguments.action](arguments)
 
 
 def add_template_options(command: argparse.ArgumentParser) -> None:
-    """What a user says about the template in the argument `stack`."""
+    """Add the options that apply to the template in the argument `stack`."""
     add = command.add_argument_group("the template").add_argument
     add("--name", help="of the stack (from the template, or else its file's name)")
     add("--parameter", type=_parameter, action="append", default=[], metavar="KEY=VALUE", help="may be repeated")
@@ -50,7 +55,7 @@ def add_template_options(command: argparse.ArgumentParser) -> None:
 
 
 def template_words(arguments: argparse.Namespace) -> list[str]:
-    """The template and its options, for another command line; none without a template. Raises CommandError."""
+    """Return the template, if any, and its options as words for another command line. Raises CommandError."""
     options = [("--name", arguments.name), ("--stage", arguments.stage), ("--cdk-stack", arguments.cdk_stack)]
     options += [("--parameter", f"{key}={value}") for key, value in arguments.parameter]
     words = [f"{option}={value}" for option, value in options if value is not None]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -42,10 +41,9 @@ def _seconds(text: str) -> float:
     return float(text)
 
 
-def add_trigger_commands(commands: argparse._SubParsersAction[Parser]) -> None:
-    """Add the commands to the command line."""
-    trigger = commands.add_parser("trigger", help="run a function for every change of a table")
-    actions = trigger.add_subparsers(required=True, metavar="ACTION")
+def define_trigger(trigger: Parser) -> None:
+    """Define `trizone trigger`."""
+    actions = trigger.add_subparsers(dest="action", required=True, metavar="ACTION")
     _add_run(actions.add_parser("run", help="call a Python or Node handler with a table's changes, until Ctrl-C"))
 
     list_ = actions.add_parser("list", help="show all mappings, with their lag and last error")
@@ -59,9 +57,19 @@ def add_trigger_commands(commands: argparse._SubParsersAction[Parser]) -> None:
         add_target(each)
     for each in (list_, failures):
         each.add_argument("--json", action="store_true", help="print JSON")
-    _set_action(list_, "listing", "list_mappings")
-    _set_action(failures, "listing", "list_failures")
-    _set_action(delete, "listing", "delete_mapping")
+    trigger.set_defaults(run=_manage)
+
+
+def _manage(arguments: argparse.Namespace) -> None:
+    from trizone.cli.triggers.listing import delete_mapping, list_failures, list_mappings
+
+    {"list": list_mappings, "failures": list_failures, "delete": delete_mapping}[arguments.action](arguments)
+
+
+def _run(arguments: argparse.Namespace) -> None:
+    from trizone.cli.triggers.run import run
+
+    run(arguments)
 
 
 def _add_run(run: argparse.ArgumentParser) -> None:
@@ -87,9 +95,4 @@ def _add_run(run: argparse.ArgumentParser) -> None:
         mapping.add_argument(flag, default=argparse.SUPPRESS, **options)
     add_template_options(run)
     add_target(run)
-    _set_action(run, "run", "run")
-
-
-def _set_action(command: argparse.ArgumentParser, module: str, name: str) -> None:
-    """Other commands do not import it."""
-    command.set_defaults(run=lambda arguments: getattr(import_module(f"{__package__}.{module}"), name)(arguments))
+    run.set_defaults(run=_run)

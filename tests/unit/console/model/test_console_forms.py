@@ -4,7 +4,7 @@ import argparse
 
 import pytest
 
-from trizone.cli.fault import add_fault_commands
+from trizone.cli.fault import define_fault
 from trizone.cluster.faults.model import KINDS, FaultKind
 from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.cluster.monitoring.request_feed import FeedPage, RequestRecord
@@ -32,7 +32,7 @@ def test_the_shown_command_means_the_fault_that_is_sent(kind, seconds):
     values = SAMPLES | {"Seconds": seconds} | ({"Node": ""} if KINDS[kind].either else {})
     action = filled(form, values, *([("pk", "a=b")] for _ in form.groups))
     parser = argparse.ArgumentParser()
-    add_fault_commands(parser.add_subparsers())
+    define_fault(parser.add_subparsers().add_parser("fault"))
     parsed = vars(parser.parse_args(action.words))
     parsed["key"] = dict(parsed.get("key") or ()) or None
     assert {name: parsed[name] for name in KINDS[kind].options if parsed[name] is not None} == action.request.options

@@ -1,0 +1,104 @@
+"""The commands that control what `trizone up` or `run` has started: `stop`, `logs`, `reset` and `clock`."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from datetime import UTC, datetime
+from typing import Final, TypeVar
+
+import msgspec
+
+from trizone.client import connect
+from trizone.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
+from trizone.client.target import add_target, local_directory, locate
+from trizone.launcher.background import stop
+from trizone.launcher.logs import show_logs
+from trizone.local.arguments import Parser, number_between
+from trizone.local.data_directory import clusters_in
+
+_UNIT_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3_600, "d": 86_400}
+_Reply = TypeVar("_Reply")
+
+
+def define_stop(stop: Parser) -> None:
+    """Define `trizone stop`."""
+    add_target(stop, config="a settings file in that directory")
+    stop.set_defaults(run=_stop)
+
+
+def define_logs(logs: Parser) -> None:
+    """Define `trizone logs`."""
+    logs.add_argument("names", nargs="*", metavar="PROCESS", help="a name or its beginning, such as router (all)")
+    logs.add_argument("--follow", "-f", action="store_true", help="show new lines until the cluster stops")
+    logs.add_argument(
+        "--lines", "-n", type=number_between(0, sys.maxsize), default=100, metavar="N", help="show the last N (100)"
+    )
+    add_target(logs, config="a settings file in that directory")
+    logs.set_defaults(run=_logs)
+
+
+def define_reset(reset: Parser) -> None:
+    """Define `trizone reset`."""
+    reset.add_argument("--empty", action="store_true", help="leave out the server's seed and stack")
+    _add_server_options(reset)
+    reset.set_defaults(run=_reset)
+
+
+def define_clock(clock: Parser) -> None:
+    """Define `trizone clock`."""
+    advance = clock.add_subparsers(required=True, metavar="ACTION").add_parser(
+        "advance", help="move it forward, and wait until items have expired and streams are trimmed"
+    )
+    advance.add_argument("seconds", type=_duration, metavar="TIME", help="seconds, or a time such as 15m, 2h or 30d")
+    _add_server_options(advance)
+    advance.set_defaults(run=_advance)
+
+
+def _add_server_options(command: Parser) -> None:
+    command.add_argument("--key", type=_key, help="with --isolate, only for this access key (all keys)")
+    add_target(command)
+
+
+def _stop(arguments: argparse.Namespace) -> int:
+    data = local_directory(arguments).absolute()
+    print("Trizone has stopped." if stop(clusters_in(data)) else f"The cluster in {data} is not running.")
+    return 0
+
+
+def _logs(arguments: argparse.Namespace) -> int:
+    show_logs(clusters_in(local_directory(arguments)), arguments.names, arguments.lines, follow=arguments.follow)
+    return 0
+
+
+def _reset(arguments: argparse.Namespace) -> int:
+    _ask(arguments, RESET_PATH, ResetRequest(arguments.empty), dict)
+    print(f"The tables of the key {arguments.key} are reset." if arguments.key else "The whole server is reset.")
+    return 0
+
+
+def _advance(arguments: argparse.Namespace) -> int:
+    now = _ask(arguments, CLOCK_PATH, AdvanceRequest(arguments.seconds), ClockReply).now
+    print(f"The server's time is {datetime.fromtimestamp(now, UTC):%Y-%m-%d %H:%M:%S} UTC.")
+    return 0
+
+
+def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:
+    from trizone.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
+
+    router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router  # a signature would choose a key
+    prefix = f"/key/{arguments.key}" if arguments.key else ""
+    return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_TIMEOUT_S)
+
+
+def _key(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9_.+=@:-]+", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an access key")
+    return text
+
+
+def _duration(text: str) -> float:
+    if found := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?) ?([smhd]?)", text):
+        return float(found[1]) * _UNIT_SECONDS[found[2]]
+    raise argparse.ArgumentTypeError(f"{text!r} is not a time, such as 90, 15m, 2h or 30d")
