@@ -105,7 +105,7 @@ def _dax_url(text: str) -> Endpoint:
     raise argparse.ArgumentTypeError(f"{text!r} is not a cache's URL, such as dax://127.0.0.1:8111")
 
 
-def _control(arguments: argparse.Namespace) -> int:
+def _control(arguments: argparse.Namespace) -> None:
     from trizone.cache.control import CacheCommand, dax_signature, send_command
     from trizone.cli.report import print_json
     from trizone.client.router_client import trusting
@@ -137,7 +137,6 @@ def _control(arguments: argparse.Namespace) -> int:
         for name, value in statistics.items():
             for operation, count in sorted(value.items()) if isinstance(value, dict) else [("", value)]:
                 print(f"{name.replace('_', ' '):<14}{operation:<24}{count:>14,}")
-    return 0
 
 
 def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:

@@ -32,25 +32,24 @@ def define_certs(certs: Parser) -> None:
     issue.set_defaults(run=_issue)
 
 
-def _authority(arguments: argparse.Namespace) -> int:
+def _authority(arguments: argparse.Namespace) -> None:
     directory: Path = arguments.directory
     if (directory / "ca.pem").exists():
         if arguments.keep:
-            return 0
+            return
         raise CommandError(f"{directory} holds an authority already.")
     identity = arguments.cluster_id or _id_in(arguments.file or Path("cluster.toml"))
     write_pair(directory, "ca", new_authority(identity, now()))
     print(f"{directory}/ca.pem is written. Keep {directory}/ca-key.pem where no process of the cluster can read it.")
-    return 0
 
 
-def _issue(arguments: argparse.Namespace) -> int:
+def _issue(arguments: argparse.Namespace) -> None:
     directory: Path = arguments.directory
     name = arguments.name or arguments.role
     if name in ("ca", "ca-key") or "/" in name or name.startswith("."):
         raise CommandError(f"{name!r} cannot be the name of a certificate.")
     if arguments.keep and (directory / f"{name}.pem").exists():
-        return 0
+        return
     authority, identity = read_authority(directory)
     pair = new_certificate(authority, identity, arguments.role, name, arguments.host, now(), arguments.days)
     write_pair(directory, name, pair)
@@ -59,7 +58,6 @@ def _issue(arguments: argparse.Namespace) -> int:
         print(f"{directory}/{name}.pem and {name}-key.pem are written, for the settings {what}.")
     else:
         print(f"{directory}/{name}.pem and {name}-key.pem are written, for whoever runs trizone's commands.")
-    return 0
 
 
 def _id_in(path: Path) -> str:

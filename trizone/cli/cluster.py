@@ -28,11 +28,11 @@ def define_cluster(cluster: Parser) -> None:
     add_backup_commands(actions)
 
 
-def _init(arguments: argparse.Namespace) -> int:
+def _init(arguments: argparse.Namespace) -> None:
     path: Path = arguments.file
     if path.exists():
         if arguments.keep:
-            return 0
+            return
         raise CommandError(f"{path} is there already; a cluster keeps its id for ever.")
     random = SystemRandom()
     content = (
@@ -46,7 +46,6 @@ def _init(arguments: argparse.Namespace) -> int:
         _make_admin(path.parent, random)
     _write(path, content)
     print(f"{path} is written. Give it to every process of the cluster with --config, before its own settings.")
-    return 0
 
 
 def _make_admin(folder: Path, random: SystemRandom) -> None:

@@ -22,7 +22,7 @@ def define_console(console: Parser) -> None:
     console.set_defaults(run=_console)
 
 
-def _console(arguments: argparse.Namespace) -> int:
+def _console(arguments: argparse.Namespace) -> None:
     check_installed()
     client = connect(locate(arguments))
     os.environ.update(client.router.variables)  # sessions, their child processes and copied commands need them
@@ -37,4 +37,3 @@ def _console(arguments: argparse.Namespace) -> int:
     print(f"The console is at {listener.link}  (for {endpoint})\n\nCtrl-C stops it.", flush=True)
     with contextlib.suppress(KeyboardInterrupt):
         serve(listener.socket, endpoint, region, listener.token)
-    return 0

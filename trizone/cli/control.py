@@ -61,27 +61,23 @@ def _add_server_options(command: Parser) -> None:
     add_target(command)
 
 
-def _stop(arguments: argparse.Namespace) -> int:
+def _stop(arguments: argparse.Namespace) -> None:
     data = local_directory(arguments).absolute()
     print("Trizone has stopped." if stop(clusters_in(data)) else f"The cluster in {data} is not running.")
-    return 0
 
 
-def _logs(arguments: argparse.Namespace) -> int:
+def _logs(arguments: argparse.Namespace) -> None:
     show_logs(clusters_in(local_directory(arguments)), arguments.names, arguments.lines, follow=arguments.follow)
-    return 0
 
 
-def _reset(arguments: argparse.Namespace) -> int:
+def _reset(arguments: argparse.Namespace) -> None:
     _ask(arguments, RESET_PATH, ResetRequest(arguments.empty), dict)
     print(f"The tables of the key {arguments.key} are reset." if arguments.key else "The whole server is reset.")
-    return 0
 
 
-def _advance(arguments: argparse.Namespace) -> int:
+def _advance(arguments: argparse.Namespace) -> None:
     now = _ask(arguments, CLOCK_PATH, AdvanceRequest(arguments.seconds), ClockReply).now
     print(f"The server's time is {datetime.fromtimestamp(now, UTC):%Y-%m-%d %H:%M:%S} UTC.")
-    return 0
 
 
 def _ask(arguments: argparse.Namespace, path: str, request: object, kind: type[_Reply]) -> _Reply:

@@ -65,13 +65,12 @@ def define_fault(fault: Parser) -> None:
     clear.set_defaults(run=partial(_run, _clear))
 
 
-def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> int:
+def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> None:
     router = connect(locate(arguments)).router
     try:
         action(router, arguments)
     except (FaultError, ClientError) as error:
         raise CommandError(str(error), code=1) from None
-    return 0
 
 
 def _add(router: RouterClient, arguments: argparse.Namespace) -> None:

@@ -58,14 +58,13 @@ def define_key(key: Parser) -> None:
         switch.add_argument("name", metavar="KEY", help="a name, id or ARN")
 
 
-def _run(action: Action, arguments: argparse.Namespace) -> int:
+def _run(action: Action, arguments: argparse.Namespace) -> None:
     try:
         path = arguments.file or _key_file_of(arguments)
         with _version_record(arguments, path):
             action(arguments, path)
     except SettingsError as error:
         raise CommandError(str(error)) from None
-    return 0
 
 
 @contextmanager

@@ -57,13 +57,13 @@ def _add_recover(actions: Any) -> None:
     recover.set_defaults(run=_recover)
 
 
-def _recover(arguments: argparse.Namespace) -> int:
+def _recover(arguments: argparse.Namespace) -> None:
     from trizone.cli.node_recovery import recover
 
-    return recover(arguments)
+    recover(arguments)
 
 
-def _manage(arguments: argparse.Namespace) -> int:
+def _manage(arguments: argparse.Namespace) -> None:
     command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
     nodes, note = connect(locate(arguments)).run(command)
     if note:
@@ -77,4 +77,3 @@ def _manage(arguments: argparse.Namespace) -> int:
     else:
         (node,) = nodes
         print(f"Node {node.name} is {node.state}; it holds {node.replicas} replicas, {node.leaders} of them leaders.")
-    return 0

@@ -41,7 +41,7 @@ JOURNAL_WARNING = (
 )
 
 
-def recover(arguments: argparse.Namespace) -> int:
+def recover(arguments: argparse.Namespace) -> None:
     """Show what the node holds or, with --partition and --unsafe, make these replicas lead alone."""
     settings = _settings(arguments.data, arguments.config, arguments.node)
     orders = [_order(text) for text in arguments.partition or ()]
@@ -54,7 +54,7 @@ def recover(arguments: argparse.Namespace) -> int:
         if not (orders or arguments.accept_loss):
             for survivor in survivors:
                 print(_line(survivor, topology))
-            return 0
+            return
         for survivor in survivors:
             if (survivor.partition, survivor.replica) in orders:
                 print(risk(survivor, lambda each: _name(topology, each)), file=sys.stderr)
@@ -68,7 +68,6 @@ def recover(arguments: argparse.Namespace) -> int:
             node.lead_alone(orders)
             print(f"{len(orders)} partitions go on with this node's replicas once node {settings.name} is started.")
             print("Do not start the other replicas' nodes on their old folders: any that has newer writes would stop.")
-    return 0
 
 
 def _accept_loss(node: StoppedNode, folder: str, settings: StorageNodeSettings) -> None:

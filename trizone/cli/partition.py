@@ -33,7 +33,7 @@ def define_partition(partition: Parser) -> None:
     split.set_defaults(run=_split)
 
 
-def _split(arguments: argparse.Namespace) -> int:
+def _split(arguments: argparse.Namespace) -> None:
     command, client = (
         SplitPartition(arguments.table, _key(arguments.at), arguments.partition),
         connect(locate(arguments)),
@@ -41,7 +41,7 @@ def _split(arguments: argparse.Namespace) -> int:
     job_id, note = client.run(command), ""
     if arguments.no_wait:
         print(f"The split is the job {job_id}; trizone jobs shows its progress.")
-        return 0
+        return
 
     def show(job: Job) -> None:
         nonlocal note
@@ -58,7 +58,6 @@ def _split(arguments: argparse.Namespace) -> int:
     if job.state != "COMPLETED":
         raise CommandError(f"Partition {detail.parent} did not split: {printable(job.note)}", code=1)
     print(f"Partition {detail.parent} has split into {detail.left} and {detail.right}.")
-    return 0
 
 
 def _key(values: list[str] | None) -> object:

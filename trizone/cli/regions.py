@@ -45,11 +45,10 @@ def _status(arguments: argparse.Namespace) -> int:
     return show_status(connect(locate(arguments)).links(), as_json=arguments.json, details=arguments.details)
 
 
-def _detach(arguments: argparse.Namespace) -> int:
+def _detach(arguments: argparse.Namespace) -> None:
     from trizone.cli.region_detaching import detach
 
     detach(connect(locate(arguments)), arguments.table, unsafe=arguments.unsafe)
-    return 0
 
 
 def _compare(arguments: argparse.Namespace) -> int:

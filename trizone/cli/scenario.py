@@ -58,14 +58,12 @@ def _run(arguments: argparse.Namespace) -> int:
     return 0 if all(each.passed for each in checks) else 1
 
 
-def _list(_: argparse.Namespace) -> int:
+def _list(_: argparse.Namespace) -> None:
     scenarios = [read_scenario(str(path)) for path in shipped().values()]
     print_table(
         ("name", "seconds", "description"), [(each.name, f"{each.seconds:g}", each.description) for each in scenarios]
     )
-    return 0
 
 
-def _show(arguments: argparse.Namespace) -> int:
+def _show(arguments: argparse.Namespace) -> None:
     print(shipped()[arguments.name].read_text(encoding="utf-8"), end="")
-    return 0

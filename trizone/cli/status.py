@@ -48,7 +48,7 @@ def _read(arguments: argparse.Namespace) -> list[Status]:
     return [each.status() for each in ([client] if arguments.json else client.regions())]  # JSON is of one cluster
 
 
-def _status(arguments: argparse.Namespace) -> int:
+def _status(arguments: argparse.Namespace) -> None:
     statuses = _read(arguments)
     if arguments.table:
         statuses = _of_table(statuses, arguments.table)
@@ -56,7 +56,6 @@ def _status(arguments: argparse.Namespace) -> int:
         if number:
             print()
         show(status, as_json=arguments.json, details=arguments.details or bool(arguments.table))
-    return 0
 
 
 def _of_table(statuses: list[Status], name: str) -> list[Status]:
@@ -74,7 +73,7 @@ def _of_table(statuses: list[Status], name: str) -> list[Status]:
     return found
 
 
-def _tables(arguments: argparse.Namespace) -> int:
+def _tables(arguments: argparse.Namespace) -> None:
     statuses = _read(arguments)
     for status in statuses:
         if not status.has_catalog:
@@ -82,10 +81,9 @@ def _tables(arguments: argparse.Namespace) -> int:
         if len(statuses) > 1:
             print(f"region {status.region}")
         show_tables(status.tables, as_json=arguments.json)
-    return 0
 
 
-def _jobs(arguments: argparse.Namespace) -> int:
+def _jobs(arguments: argparse.Namespace) -> None:
 
     def read() -> RegionJobs:
         statuses = _read(arguments)
@@ -97,4 +95,3 @@ def _jobs(arguments: argparse.Namespace) -> int:
         watch_jobs(read, as_json=arguments.json, everything=arguments.all)
     else:
         show_jobs(read(), as_json=arguments.json, everything=arguments.all)
-    return 0

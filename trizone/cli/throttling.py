@@ -25,17 +25,15 @@ def define_throttling(command: Parser) -> None:
     command.set_defaults(run=_switch)
 
 
-def _switch(arguments: argparse.Namespace) -> int:
+def _switch(arguments: argparse.Namespace) -> None:
     mode, tables = connect(locate(arguments)).run(Throttling(arguments.mode))
     print(f"Throttling: {mode}", *sorted(f"Table {name}: {switch}" for name, switch in tables.items()), sep="\n")
-    return 0
 
 
-def throttle_table(arguments: argparse.Namespace) -> int:
+def throttle_table(arguments: argparse.Namespace) -> None:
     """Turn the throughput limits of one table on or off."""
     is_throttled = connect(locate(arguments)).run(ThrottleTable(arguments.table, arguments.mode))
     print(f"Throttling is {'on' if is_throttled else 'off'} for table {arguments.table}.")
-    return 0
 
 
 def show_hot_keys(arguments: argparse.Namespace) -> None:

@@ -41,7 +41,7 @@ def define_user(user: Parser) -> None:
 
     actions = user.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    def command(place: Any, name: str, run: Callable[[argparse.Namespace], int], text: str, *arguments: str) -> Any:
+    def command(place: Any, name: str, run: Callable[[argparse.Namespace], None], text: str, *arguments: str) -> Any:
         made = place.add_parser(name, help=text, parents=[shared])
         for argument in arguments:
             made.add_argument(argument, metavar=argument.upper())
@@ -81,7 +81,7 @@ def _hours(text: str) -> float:
 # --- users ---
 
 
-def _create(arguments: argparse.Namespace) -> int:
+def _create(arguments: argparse.Namespace) -> None:
     shown, kept = (None, None) if arguments.no_key else _users(arguments).new_key()
     user = User(arguments.name, round(time.time(), 3), arguments.admin, (kept,) if kept else ())
     try:
@@ -89,14 +89,14 @@ def _create(arguments: argparse.Namespace) -> int:
     except ApiError as error:
         raise CommandError(f"{error.message}.") from None
     _users(arguments).create(user)
-    return _show_key(arguments, shown)
+    _show_key(arguments, shown)
 
 
-def _list(arguments: argparse.Namespace) -> int:
+def _list(arguments: argparse.Namespace) -> None:
     shown = [_shown(user) for user in _users(arguments).all().values()]
     if arguments.json:
         print(json.dumps(shown, indent=2))
-        return 0
+        return
     for user in shown:
         print(f"{user['name']}{'  (admin)' if user['admin'] else ''}")
         for key in user["keys"]:
@@ -106,7 +106,6 @@ def _list(arguments: argparse.Namespace) -> int:
     if not shown:
         command = command_line("user", "create", "root", "--admin", *target_options(arguments))
         print(f"There is no user yet. To create one who may do everything: {command}")
-    return 0
 
 
 def _shown(user: User) -> dict[str, Any]:
@@ -121,25 +120,24 @@ def _shown(user: User) -> dict[str, Any]:
     }
 
 
-def _delete(arguments: argparse.Namespace) -> int:
+def _delete(arguments: argparse.Namespace) -> None:
     _users(arguments).delete(arguments.name)
-    return 0
 
 
-def _session(arguments: argparse.Namespace) -> int:
-    return _show_key(arguments, _users(arguments).new_session(arguments.name, max(1, int(arguments.hours * 3600))))
+def _session(arguments: argparse.Namespace) -> None:
+    _show_key(arguments, _users(arguments).new_session(arguments.name, max(1, int(arguments.hours * 3600))))
 
 
 # --- keys and policies ---
 
 
-def _key_create(arguments: argparse.Namespace) -> int:
+def _key_create(arguments: argparse.Namespace) -> None:
     shown, kept = _users(arguments).new_key()
     _users(arguments).change(arguments.name, lambda user: with_key(user, kept))
-    return _show_key(arguments, shown)
+    _show_key(arguments, shown)
 
 
-def _change(arguments: argparse.Namespace) -> int:
+def _change(arguments: argparse.Namespace) -> None:
 
     def changed(user: User) -> User:
         if arguments.action == "policy":
@@ -149,10 +147,9 @@ def _change(arguments: argparse.Namespace) -> int:
         return with_key_disabled(user, arguments.id, arguments.what == "disable")
 
     _users(arguments).change(arguments.name, changed)
-    return 0
 
 
-def _policy_put(arguments: argparse.Namespace) -> int:
+def _policy_put(arguments: argparse.Namespace) -> None:
     from trizone.router.admin.policy_lint import policy_warnings
 
     document = read_policy(arguments.file)
@@ -160,7 +157,6 @@ def _policy_put(arguments: argparse.Namespace) -> int:
     settings = connect(locate(arguments)).router_settings
     for warning in policy_warnings(document, settings.account_id, {settings.region, *settings.regions}):
         print(f"Warning: {warning}", file=sys.stderr)
-    return 0
 
 
 def read_policy(file: str) -> str:
@@ -177,12 +173,11 @@ def read_policy(file: str) -> str:
     return document
 
 
-def _policy_show(arguments: argparse.Namespace) -> int:
+def _policy_show(arguments: argparse.Namespace) -> None:
     user = _users(arguments).all().get(arguments.name)
     if user is None or arguments.policy not in user.policies:
         raise CommandError(f"The user {arguments.name} has no policy {arguments.policy}.", code=1)
     print(user.policies[arguments.policy])
-    return 0
 
 
 # --- parts ---
@@ -192,8 +187,8 @@ def _users(arguments: argparse.Namespace) -> UsersClient:
     return connect(locate(arguments)).users(arguments.key_file)
 
 
-def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> int:
-    """Print the key to standard output only. Returns the exit code."""
+def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> None:
+    """Print the key to standard output only."""
     if arguments.json:
         shown = {"user": arguments.name}
         if key is not None:
@@ -206,7 +201,6 @@ def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> int:
             print(f"AWS_SESSION_TOKEN={key.token}\n# good until {_moment(key.expires)}")
         else:
             print("# The secret is shown this once.", file=sys.stderr)
-    return 0
 
 
 def _moment(seconds: float) -> str:

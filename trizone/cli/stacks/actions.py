@@ -24,7 +24,7 @@ from trizone.local.terminal import counted, print_table, printable
 from trizone.stacks import DeployedStack
 
 
-def deploy(arguments: argparse.Namespace) -> int:
+def deploy(arguments: argparse.Namespace) -> None:
     """With --json or --env, standard output gets only the result."""
     report = partial(say, file=sys.stderr if arguments.json or arguments.env else sys.stdout)
     client = _client(arguments, report)
@@ -47,10 +47,9 @@ def deploy(arguments: argparse.Namespace) -> int:
             if values:
                 print()
                 print_table((title, "name" if title == "table" else "value"), values.items())
-    return 0
 
 
-def plan(arguments: argparse.Namespace) -> int:
+def plan(arguments: argparse.Namespace) -> None:
     """It fails if the deployment would."""
     with _client(arguments, partial(say, file=sys.stderr)).planned(source_of(arguments)) as proposed:
         if arguments.json:
@@ -59,10 +58,9 @@ def plan(arguments: argparse.Namespace) -> int:
         else:
             show_plan(proposed, say)
         proposed.check()
-    return 0
 
 
-def list_stacks(arguments: argparse.Namespace) -> int:
+def list_stacks(arguments: argparse.Namespace) -> None:
     """All but deleted ones."""
     stacks = [
         {
@@ -81,16 +79,14 @@ def list_stacks(arguments: argparse.Namespace) -> int:
         print_table(("stack", "status", "updated", "reason"), rows)
     else:
         say("There are no stacks.")
-    return 0
 
 
-def delete(arguments: argparse.Namespace) -> int:
+def delete(arguments: argparse.Namespace) -> None:
     """As on AWS, a missing stack is no error."""
     client, name = _client(arguments, say), arguments.stack_name or arguments.name or ""
     with _advice():
         existed = client.delete(name, delete_items=arguments.delete_items, confirm=_confirm)
     say(f"The stack {name} is deleted." if existed else f"There is no stack {name}.")
-    return 0
 
 
 def deploy_at_start(router: RouterClient, arguments: argparse.Namespace, report: Callable[[str], None]) -> None:

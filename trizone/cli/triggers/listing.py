@@ -16,7 +16,7 @@ from trizone.handlers.attachment import function_of, table_of
 from trizone.local.terminal import RED, YELLOW, Styled, print_table, printable
 
 
-def list_mappings(arguments: argparse.Namespace) -> int:
+def list_mappings(arguments: argparse.Namespace) -> None:
     """With --json, each has Lambda's members and those of its status."""
     with connect(locate(arguments)).api() as router:
         client, found = MappingClient(router), []
@@ -33,10 +33,9 @@ def list_mappings(arguments: argparse.Namespace) -> int:
         print_table(columns, map(_row, found))
     else:
         print("There is no trigger.")
-    return 0
 
 
-def list_failures(arguments: argparse.Namespace) -> int:
+def list_failures(arguments: argparse.Namespace) -> None:
     """With --json, they are as Lambda sends them to a destination."""
     with connect(locate(arguments)).api() as router:
         client = MappingClient(router)
@@ -50,10 +49,9 @@ def list_failures(arguments: argparse.Namespace) -> int:
         print_table(columns, (_failure_row(*each) for each in found))
     else:
         print("No record was dropped.")
-    return 0
 
 
-def delete_mapping(arguments: argparse.Namespace) -> int:
+def delete_mapping(arguments: argparse.Namespace) -> None:
     """The options must fit exactly one."""
     with connect(locate(arguments)).api() as router:
         client = MappingClient(router)
@@ -63,7 +61,6 @@ def delete_mapping(arguments: argparse.Namespace) -> int:
             raise CommandError(f"The table has several mappings; name one by --function or by its UUID: {names}.")
         client.delete(mapping["UUID"])
     print(f"Deleted the mapping from {table_of(mapping)} to {function_of(mapping)}.")
-    return 0
 
 
 def _selected(client: MappingClient, name: str | None = None, function: str | None = None) -> list[dict[str, Any]]:
