@@ -83,7 +83,8 @@ def test_a_command_imports_only_what_it_needs(words, unwanted):
     loaded = subprocess.run(
         [sys.executable, "-c", script, *words.split()], capture_output=True, text=True
     ).stdout.split()
-    assert "trizone.local.arguments" in loaded and unwanted not in loaded
+    assert "trizone.local.arguments" in loaded
+    assert unwanted not in loaded
 
 
 def test_asking_for_the_cluster_again_leaves_the_garbage_collector_alone(monkeypatch):
