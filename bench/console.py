@@ -24,7 +24,6 @@ from bench.pairs import median_interval
 from trizone.client.router_client import RouterClient
 from trizone.client.target import parse_endpoint
 from trizone.faults import Faults
-from trizone.loading import schema
 
 NODE = "us-east-1c-1"
 HIDE_TAB = """Object.defineProperty(document, "visibilityState", {value: "hidden"});
@@ -49,7 +48,7 @@ def fill(endpoint: str, tables: int, items: int) -> None:
 
     def create(name: str) -> None:
         stream = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}}
-        schema.create_table(client, name, schema.Schema(create_table(name) | (stream if name == "changes" else {})))
+        client.create_and_wait(create_table(name) | (stream if name == "changes" else {}))
 
     client = RouterClient(parse_endpoint(endpoint))
     with ThreadPoolExecutor(8) as pool:

@@ -35,7 +35,7 @@ def main() -> None:
     count = parser.parse_args().items
     with started_cluster([]) as (_, pids, data), connect(data).api() as client:
         size = _write_input(data / "archive/buckets/bench/input.json", count)
-        client.call("CreateTable", TableName="probe", **SCHEMA)
+        client.call("CreateTable", SCHEMA, TableName="probe")
         print(
             f"{count:,} items, {size / 1e6:.0f} MB; idle get p99 {_p99_during(partial(time.sleep, 1), client):.1f} ms"
         )
@@ -70,7 +70,7 @@ def _steps(client: RouterClient, data: Path, count: int) -> dict[str, Callable[[
         prefixes[kind] = done["ExportManifest"].rpartition("/")[0] + "/data/"
 
     def load(name: str, **members: str) -> None:
-        source, table = {"S3Bucket": "bench", "S3KeyPrefix": prefixes[name]}, {"TableName": name, **SCHEMA}
+        source, table = {"S3Bucket": "bench", "S3KeyPrefix": prefixes[name]}, SCHEMA | {"TableName": name}
         started = client.call("ImportTable", S3BucketSource=source, TableCreationParameters=table, **members)
         done = _wait(client, "Import", started)
         assert done["ImportedItemCount"] == count, done

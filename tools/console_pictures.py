@@ -8,6 +8,7 @@ import contextlib
 import random
 import threading
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from playwright.sync_api import Page
@@ -19,7 +20,7 @@ from trizone.client.target import parse_endpoint
 from trizone.console.model import forms
 from trizone.console.model.values import parse_item
 from trizone.dynamo.errors import ApiError
-from trizone.loading.schema import Schema, create_table
+from trizone.loading.schema import create_table, schema_of
 
 IN_DOCS = {"cluster-dark-1280", "items-light-1280", "overview-light-1280", "capacity-dark-1280", "faults-light-1280"}
 IN_DOCS |= {"lab-light-1280"}
@@ -32,7 +33,7 @@ def create_tables(client: RouterClient) -> None:
         if name == "orders":
             units = {"ReadCapacityUnits": 40, "WriteCapacityUnits": 15}
             request |= {"BillingMode": "PROVISIONED", "ProvisionedThroughput": units}
-        create_table(client, name, Schema(request, "expires"))
+        create_table(client, name, replace(schema_of(request), ttl_attribute="expires"))
 
 
 def send_traffic(client: RouterClient) -> None:

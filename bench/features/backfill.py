@@ -67,7 +67,7 @@ def _load(client: RouterClient, data: Path, table: str, count: int) -> None:
         "ImportTable",
         S3BucketSource={"S3Bucket": table},
         InputFormat="DYNAMODB_JSON",
-        TableCreationParameters={"TableName": table, **schema_with_keys({"id": "N"}).request},
+        TableCreationParameters=schema_with_keys({"id": "N"}).request | {"TableName": table},
     )["ImportTableDescription"]["ImportArn"]
     while "EndTime" not in (found := client.call("DescribeImport", ImportArn=arn)["ImportTableDescription"]):
         time.sleep(0.1)

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from trizone.client.endpoint_client import EndpointError
 from trizone.client.router_client import RouterClient
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
 from trizone.loading.copy_source import CopySource
@@ -18,7 +19,7 @@ from trizone.loading.loading import (
     existing_schema,
     write_items,
 )
-from trizone.loading.schema import Schema, create_table, schema_of
+from trizone.loading.schema import create_table, schema_of
 from trizone.local.progress import NO_STATUS, ProgressCallback, ProgressEvent
 from trizone.local.terminal import counted, printable
 from trizone.router.jobs.bulk_writes import put_of
@@ -35,7 +36,7 @@ class CopyOptions(NamedTuple):
 class _TablePlan(NamedTuple):
     original: str
     name: str
-    schema: Schema
+    schema: TableSpec
     expected_items: int
 
 
@@ -100,7 +101,7 @@ def _plan(
         raise CommandError(f"The table {name} already has items, so nothing was copied; add --append.") from None
     if existing:
         check_key_types(name, existing, schema)
-        if lacking := ", ".join(sorted(_indexes(schema) - _indexes(existing))):
+        if lacking := ", ".join(sorted(schema.indexes.keys() - existing.indexes.keys())):
             warning = f"The table {name} exists, and does not get these indexes of its source: {lacking}."
             on_progress(ProgressEvent("warning", warning))
         if schema.ttl_attribute not in ("", _ttl_attribute(client, name)):
@@ -111,10 +112,6 @@ def _plan(
 
 def _ttl_attribute(client: RouterClient, name: str) -> str:
     return str(client.call("DescribeTimeToLive", TableName=name)["TimeToLiveDescription"].get("AttributeName", ""))
-
-
-def _indexes(schema: Schema) -> set[str]:
-    return {index.name for index in schema.table.indexes}
 
 
 def _check_is_other(client: RouterClient, name: str, table: dict[str, Any]) -> None:

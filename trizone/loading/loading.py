@@ -11,9 +11,10 @@ from typing import Any, Final, NamedTuple
 import orjson
 
 from trizone.client.router_client import RouterClient
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.loading.schema import Schema, schema_of
+from trizone.loading.schema import schema_of
 from trizone.local.progress import ProgressCallback, ProgressEvent
 from trizone.router.jobs.bulk_writes import BulkWrite
 
@@ -43,7 +44,7 @@ class SingleWrite(NamedTuple):
     refused: Callable[[ApiError], None]
 
 
-def described(client: RouterClient, name: str) -> Schema | None:
+def described(client: RouterClient, name: str) -> TableSpec | None:
     """Return the table's schema, if it exists. Raises CommandError if no table can have the name."""
     try:
         return schema_of(client.call("DescribeTable", TableName=name))
@@ -55,11 +56,11 @@ def described(client: RouterClient, name: str) -> Schema | None:
         raise
 
 
-def existing_schema(client: RouterClient, name: str, given: Schema | None, *, append: bool) -> Schema | None:
+def existing_schema(client: RouterClient, name: str, given: TableSpec | None, *, append: bool) -> TableSpec | None:
     """Return the table's schema, if it exists. Raises CommandError if the table may not be filled."""
     if (schema := described(client, name)) is None:
         return None
-    if given is not None and given.table.keys != schema.table.keys:
+    if given is not None and given.keys != schema.keys:
         raise CommandError(f"The table {name} exists with another key; choose another --name.")
     if not append and has_items(client, name):
         raise HasItemsError(f"The table {name} already has items; choose another --name, or add --append.")
@@ -71,10 +72,10 @@ def has_items(client: RouterClient, name: str) -> bool:
     return bool(client.call("Scan", TableName=name, Limit=1, Select="COUNT", ConsistentRead=True)["Count"])
 
 
-def check_key_types(name: str, existing: Schema, given: Schema, guessed: Iterable[str] = ()) -> None:
+def check_key_types(name: str, existing: TableSpec, given: TableSpec, guessed: Iterable[str] = ()) -> None:
     """Raise CommandError if a key's type differs from the table's, unless it was only guessed from the rows."""
-    for key in existing.table.keys.attributes:
-        actual, wanted = existing.table.attribute_types[key], given.table.attribute_types[key]
+    for key in existing.keys.attributes:
+        actual, wanted = existing.attribute_types[key], given.attribute_types[key]
         if actual != wanted and key not in guessed:
             raise CommandError(f"The key {key!r} of {name} has the type {actual}, not {wanted}; choose another --name.")
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
 from trizone.client.router_client import RouterClient
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.item import KEY_NAME_SIZE_MAX
 from trizone.errors import CommandError
 from trizone.formats.json_wrappers import TABLES_MAX
@@ -16,7 +17,7 @@ from trizone.formats.sheets.columns import is_number
 from trizone.loading.loading import check_key_types, described, existing_schema
 from trizone.loading.options import ImportOptions
 from trizone.loading.reading import content_of, file_rows
-from trizone.loading.schema import Schema, checked_schema, read_schema, schema_with_keys
+from trizone.loading.schema import checked_schema, read_schema, schema_with_keys
 from trizone.loading.sources import Source, natural_order
 from trizone.local.terminal import printable
 
@@ -32,7 +33,7 @@ class MissingKeyError(CommandError):
 class TableInFiles:
     """What the files say about one table. `types` has the attributes of its first rows that could be keys."""
 
-    definition: Schema | None = None
+    definition: TableSpec | None = None
     files: set[Path] = field(default_factory=set)
     types: dict[str, str] = field(default_factory=dict)
     rows: int = 0
@@ -62,7 +63,7 @@ class TableToFill:
     """A table to fill."""
 
     name: str
-    schema: Schema
+    schema: TableSpec
     exists: bool
     found: TableInFiles
 
@@ -78,7 +79,7 @@ class FileSurvey:
         self._client, self._source, self._options = client, source, options
         self._wanted = dict(filter(None, (options.key, options.sort_key)))
         self._given = read_schema(source.schema) if source.schema and not self._wanted else None
-        self._given_name = str(self._given.request.get("TableName") or "") if self._given else ""
+        self._given_name = self._given.name if self._given else ""
         if self._given and self._given.specified_ttl:  # applying it would delete items that such imports have kept
             advice = "to let items expire, run aws dynamodb update-time-to-live"
             source.reporter.warn(f"{source.schema}: its TimeToLiveSpecification is ignored; {advice}")
@@ -142,7 +143,7 @@ class FileSurvey:
             schema = self._given or described(self._client, self._options.name or self._default)
         except CommandError:  # the files may name their tables
             return ()
-        return schema.table.keys.attributes if schema else ()
+        return schema.keys.attributes if schema else ()
 
     def _read(self, path: Path, kind: Format) -> TableInFiles | None:
         """Returns the rows that name no table; None if the file has only other things."""
@@ -174,7 +175,7 @@ class FileSurvey:
         found, schema = self.tables[name], checked_schema(unnamed, f"{path} ({name})" if name else str(path))
         if found.definition is not None and found.definition.table != schema.table:
             raise CommandError(printable(f"{path} defines the table {name} differently than another file; import one."))
-        found.definition = schema._replace(ttl_attribute=schema.ttl_attribute or schema.specified_ttl)
+        found.definition = replace(schema, ttl_attribute=schema.ttl_attribute or schema.specified_ttl)
         if is_alone:
             self._defined_in[path.parent].append(name)
         else:
@@ -187,7 +188,7 @@ class FileSurvey:
             return stem if stem in (*names, self._given_name) else names[0] if len(set(names)) == 1 else ""
         return ""
 
-    def _target(self, name: str, found: TableInFiles, given: Schema | None, *, is_only: bool) -> TableToFill:
+    def _target(self, name: str, found: TableInFiles, given: TableSpec | None, *, is_only: bool) -> TableToFill:
         """Of several tables, --key applies to those that have no other schema."""
         defined = found.definition or (self.tables[""].definition if is_only and "" in self.tables else None)
         given = given or defined
@@ -218,10 +219,10 @@ class FileSurvey:
             )
         )
 
-    def _keyed(self, name: str, found: TableInFiles, defined: Schema | None) -> Schema:
+    def _keyed(self, name: str, found: TableInFiles, defined: TableSpec | None) -> TableSpec:
         """A key without a type gets that of the first rows. A definition with the same key keeps its indexes."""
         if defined is not None:
-            keys, types = defined.table.keys.attributes, defined.table.attribute_types
+            keys, types = defined.keys.attributes, defined.attribute_types
             if keys[: len(self.keys)] == self.keys and all(
                 kind in ("", types[key]) for key, kind in self._wanted.items()
             ):

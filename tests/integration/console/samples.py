@@ -2,7 +2,6 @@
 
 from trizone.console.model import forms
 from trizone.dynamo.values import canonical_item
-from trizone.loading.schema import Schema, create_table
 
 DIGITS = "12345678901234567890123456789012345678"
 MARKUP = "<script>window.ran=1</script><img src=x onerror=window.ran=1>{{7*7}}`${window.ran=1}`"
@@ -28,7 +27,7 @@ def key(pk, sk=0):
 
 def new_table(api, name, items=(), view=""):
     action = forms.new_table(name, view, "pk", "S", "sk", "N")
-    create_table(api, name, Schema(action.request))
+    api.create_and_wait(action.request)
     for at in range(0, len(items), 25):
         api.call(
             "BatchWriteItem", RequestItems={name: [{"PutRequest": {"Item": each}} for each in items[at : at + 25]]}

@@ -14,7 +14,6 @@ from tests.integration.console.user import choose, fill, press, section, submit,
 from tests.support.launching import eventually, running
 from trizone.console.model import forms
 from trizone.faults import Faults
-from trizone.loading.schema import Schema, create_table
 
 LIVE = "/_nicegui_ws/socket.io/?EIO=4&transport="
 UPGRADE = {
@@ -108,7 +107,7 @@ def test_a_table_is_created_changed_and_deleted(page, url, api):
 @pytest.mark.parametrize("width", [800, 1280])
 def test_long_keys_and_values_push_no_column_out_of_view(page, url, api, width):
     name, long = f"long{width}", "w" * 200
-    create_table(api, name, Schema(forms.new_table(name, "NEW_IMAGE", long, "S", "", "S").request))
+    api.create_and_wait(forms.new_table(name, "NEW_IMAGE", long, "S", "", "S").request)
     item = {long: {"S": long}, "text": {"S": long}}
     page.set_viewport_size({"width": width, "height": 800})
     for path in (f"/tables/{name}/stream", f"/tables/{name}/capacity", "/tables"):

@@ -21,10 +21,10 @@ from trizone.cluster.system.files import sync_file
 from trizone.design.drafts.draft import TABLES_MAX, Draft, TableSource
 from trizone.design.file.reading import FILE_BYTES_MAX
 from trizone.design.model import DesignError
+from trizone.dynamo.definition.members import used_attributes
 from trizone.dynamo.table import Table
 from trizone.errors import CommandError
 from trizone.local.terminal import counted, printable
-from trizone.router.tables.index_definitions import used_attributes
 
 
 def init(arguments: argparse.Namespace) -> int:

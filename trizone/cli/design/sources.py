@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import re
 from collections import defaultdict
@@ -14,15 +15,16 @@ from msgspec.structs import replace
 from trizone.client.router_client import RouterClient
 from trizone.client.stacks import StackSource
 from trizone.design.drafts.draft import ITEMS_MAX, TableSource
+from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import row_key
-from trizone.dynamo.table import Table, Throughput
+from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item
 from trizone.errors import CommandError
 from trizone.formats.rows import FileRow, Findings
 from trizone.loading.options import ImportOptions
 from trizone.loading.reading import file_rows
-from trizone.loading.schema import Schema, checked_schema, schema_of
+from trizone.loading.schema import checked_schema, schema_of
 from trizone.local.terminal import printable
 from trizone.router.jobs.bulk_writes import put_of
 from trizone.router.stacks.model import Definition, PropertyError
@@ -150,7 +152,7 @@ class FileSource:
                     raise template.error(str(error), logical_id, *error.path) from None
                 name = wanted.get("TableName", logical_id)
                 schema = checked_schema(create_request(_valid_name(name), wanted), f"of {logical_id} in {source.path}")
-                yield TableSource(_table(name, schema._replace(ttl_attribute=ttl_attribute(wanted))))
+                yield TableSource(_table(name, dataclasses.replace(schema, ttl_attribute=ttl_attribute(wanted))))
 
 
 def _definition(kind: str, properties: dict[str, Any], scope: StackScope) -> Definition:
@@ -168,15 +170,14 @@ def _valid_name(name: str) -> str:
     return re.sub("[^A-Za-z0-9_.-]", "_", name).ljust(3, "_")[:255]
 
 
-def _table(name: str, schema: Schema) -> Table:
-    request, units = schema.request, schema.request.get("ProvisionedThroughput", {})
+def _table(name: str, schema: TableSpec) -> Table:
     return replace(
         schema.table,
         name=_valid_name(name),
-        billing="PROVISIONED" if units else "PAY_PER_REQUEST",
-        throughput=Throughput(units.get("ReadCapacityUnits", 0), units.get("WriteCapacityUnits", 0)),
+        billing=schema.billing if schema.throughput.read else "PAY_PER_REQUEST",
+        throughput=schema.throughput,
         ttl_attribute=schema.ttl_attribute or schema.specified_ttl,
-        table_class=request.get("TableClass", ""),
+        table_class=schema.table_class,
     )
 
 
